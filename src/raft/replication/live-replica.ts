@@ -84,7 +84,10 @@ import { stateDigest } from './state/state-digest.ts'
 import { tuningOf } from './replica-options.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
 
-/** How many turns of the event loop must fit into an election timeout: a heartbeat's round trip. */
+/**
+ * How many turns of the event loop must fit into an election timeout. A heartbeat's round trip
+ * needs this number of turns.
+ */
 const TURNS_PER_ELECTION = 6
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {
@@ -96,7 +99,7 @@ const CHANGE_OPTIONS = {
 }
 const READ_OPTIONS = { optional: { mode: oneOf('linearizable', 'lease', 'local') } }
 
-/** A replica, with what other parts of the library use. */
+/** The implementation of `Replica`, with additional members for other parts of the library. */
 export class OpenReplica<State, Command, Result> implements Replica<State, Command, Result> {
   readonly pid: Pid
   readonly group: string
@@ -104,20 +107,23 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   readonly peers: ReadOnlySubject<Peers>
   readonly applied: Observable<Applied<Command, Result>>
   readonly events: Observable<ReplicaEvent>
-  /** Takes the commands of nodes without a replica. */
+  /** Relays the commands of nodes that have no replica. */
   readonly relayed: RelayedCommands
-  /** Emits when the state is that of a snapshot, which no command has brought. */
+  /** Emits when a snapshot has replaced the state, so the state has changed without a command. */
   readonly restored = new Subject<void>()
-  /** Counts the repairs that have begun: what was read before one may be wrong. */
+  /**
+   * The number of state repairs that have begun. Anything that was read before a repair may be
+   * wrong.
+   */
   readonly repairs = new BehaviorSubject(0)
-  /** Whether it keeps up with its group. Completes when the replica ends. */
+  /** Whether the replica keeps up with its group. Completes when the replica ends. */
   readonly replicationState: ReadOnlySubject<ReplicationState>
   readonly disk: ReplicaDisk
   /** The jobs of `whileLeader`. */
   readonly jobs: RunningWork
-  /** Emits when no majority is known to be within reach, or at once if that is so. */
+  /** Emits whenever a majority is known to be unreachable, and at once if it already is. */
   readonly outOfContact: Observable<unknown>
-  /** False once it has failed or begun to close. */
+  /** False once the replica has failed or begun to close. */
   isLive = true
   /** Set if the state machine is a store. */
   store: ManagedStore | undefined
@@ -180,7 +186,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#commands = new ReplicaCommands({
       ...{ pid, group, machine, limits, scheduler, random, maxPending },
       retryMs: 2 * electionTimeoutMs,
-      // Copies would only lengthen the queue that the command waits in.
+      // Delay a retry on a slow link or disk, where copies would only lengthen the queue.
       mayBeSlow: (waitedMs) =>
         waitedMs < 2 * this.#driver.slackMs ||
         (waitedMs < SLOW_LINK_MS && this.#driver.hasMovedWithin(2 * electionTimeoutMs)),
@@ -211,7 +217,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.peers = new ReadOnlySubject(this.#peers.merged)
     this.applied = inSubscriberContext(this.#commands.applied)
     this.events = inSubscriberContext(this.#condition.events)
-    // `peers` completes before `closed` emits, and would end what is added to its subscription.
+    // Add these separately: `peers` completes before `closed` emits, and would end anything that is
+    // nested in its subscription.
     subscriptions.add(mailbox.peers.subscribe(() => this.#updatePeers()))
     subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#lifecycle.shutDown()))
     servicesOf(mailbox)?.awaitRelease(this.#lifecycle.closed)
@@ -252,7 +259,10 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return versionOf(this.#commands.applier.membership)
   }
 
-  /** Tells the group from others of its name; undefined until version 2 is applied. */
+  /**
+   * The random number that distinguishes the group from others of its name; undefined until version
+   * 2 is applied.
+   */
   get founding(): number | undefined {
     return this.#commands.applier.membership.founding
   }
@@ -262,7 +272,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return this.#commands.proposer.commandBytesMax
   }
 
-  /** Returns the present state as a snapshot has it. */
+  /** Returns the current state, encoded as the parts of a snapshot. */
   saveState(): { readonly membership: Membership; readonly parts: Iterator<Uint8Array> } {
     return { membership: this.#commands.applier.membership, parts: this.#commands.applier.save() }
   }
@@ -291,7 +301,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return marked('replica.read', this.query(look, options))
   }
 
-  /** `read` for the library's own use. */
+  /** The implementation of `read`, which the library also uses internally. */
   query<T>(look: (state: State, index: Index) => T, options: ReadOptions = {}): Observable<T> {
     checkArgument('read', 'look', look, A_FUNCTION)
     checkOptions('read', options, READ_OPTIONS)
@@ -309,7 +319,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     checkOptions('change', change, CHANGE_OPTIONS)
     const changed = defer(() => {
       const asked = readChange(change)
-      // The read makes sure that this replica knows the latest members.
+      // Do a linearizable read first, so that the change is checked against the latest membership.
       return this.query(() => this.#driver.membership).pipe(
         switchMap((membership = membershipOf([])) =>
           this.#changes.request(checkChange(asked, membership, this.#mailbox.peers.value)),
@@ -349,13 +359,14 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /**
    * Closes the replica when it is subscribed to, and completes once the storage is closed.
    *
-   * @param finishesCommands false for the close of a store, which has had its time for the writes
+   * @param finishesCommands false when a store closes, because the store has already waited for its
+   *   writes
    */
   closing(finishesCommands = true): Observable<void> {
     return defer(() => {
       this.#unlist()
       const work = new RunningWork(this.jobs.limit)
-      // The jobs stop first, so that the next leader does not run them beside this one.
+      // Stop the jobs first, so that they do not overlap with those of the next leader.
       work.add({ stage: 'jobs', finish: this.jobs.close() })
       if (finishesCommands) work.add(this.#pendingCommands())
       work.close().subscribe({ complete: () => this.#lifecycle.close() })
@@ -367,12 +378,15 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return this.close()
   }
 
-  /** Why calls that need the group fail. */
+  /** The error for calls that need the group, if the replica has ended or was removed. */
   get #refusal(): ClusterError | undefined {
     return this.#lifecycle.end ?? this.#removal
   }
 
-  /** Another node is to run the jobs of `whileLeader` while this one drains. */
+  /**
+   * Stops the `whileLeader` jobs and transfers the leadership, so that another node runs them while
+   * this node drains.
+   */
   #onNodeClosing(): void {
     if (REPLICA_OWNERS.get(this.status)?.hasJobs !== true) return
     const { subscriptions } = this.#lifecycle
@@ -390,14 +404,14 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     subscriptions.add(this.jobs.close().subscribe({ complete }))
   }
 
-  /** A close finishes the commands that were proposed before. */
+  /** Returns the work that makes a close wait for the commands that were already proposed. */
   #pendingCommands(): Work {
     const { proposals } = this.#commands.proposer
     const what = `the group "${this.group}" to answer its commands`
     return {
       stage: 'writes',
       finish: this.untilAnswered().pipe(takeUntil(this.outOfContact)),
-      // A store names its writes by itself.
+      // A store reports its own pending writes, so do not list them here.
       awaited: () => (proposals.size > 0 && this.store === undefined ? [what] : []),
     }
   }
@@ -469,7 +483,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const isImplicit = machine.hash === undefined
     this.#raft = running.raft
     this.#monitor = new ReplicaMonitor(running, {
-      // Until a version entry, members may run code with another hash, or with further fields.
+      // Compare only once the group runs the new version. Until then, members may run code with a
+      // different hash or additional fields.
       isCompared: () =>
         isImplicit
           ? machine.save === undefined && this.version === this.#tuning.version
@@ -499,7 +514,10 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#reads.serveLocal()
   }
 
-  /** The replica runs on: it may be added again. */
+  /**
+   * Fails the pending calls of a removed replica. The replica keeps running, because it may be
+   * added again.
+   */
   #onRemoved(): void {
     const problem = `replica ${this.pid} was removed from "${this.group}"`
     const error = new ClusterError(
@@ -508,7 +526,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     )
     this.#removal = error
     this.#commands.proposer.proposals.abandon(error, { type: 'refused', error })
-    // With this code, clients of every release turn to another member.
+    // Use the code `CLOSED`, because it makes clients of every release switch to another member.
     this.relayed.close(new ClusterError('CLOSED', problem))
     this.#changes.onRemoved(this.#raft?.log.membership.voters ?? [], error)
     this.#reads.fail(error)
@@ -516,7 +534,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   #updatePeers(): void {
     this.#peers.update(this.#raft)
-    // Followers send each other nothing, but an election must not wait for a connection.
+    // Keep the links to all members open. Followers send each other nothing, but an election must
+    // not wait for a connection.
     const replicas =
       this.#raft && !this.#lifecycle.isShutDown ? replicasOf(this.#raft.log.membership) : []
     servicesOf(this.#mailbox)?.holdLinks(this, replicas)
@@ -537,14 +556,16 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       this.#condition.warn(`failed while it was closing: ${error.message}`)
       return
     }
-    // A subscriber of the status may catch the error and go on. A store warns by itself.
+    // Warn unless the failure is reported elsewhere. A subscriber of `status` is not enough,
+    // because it may swallow the error, so it takes a log or a store, which warns by itself.
     const isLogged = servicesBehind(this.#mailbox)?.errors.isLogged === true
     const isSeen = this.#condition.status.observed && (isLogged || this.store !== undefined)
     this.#condition.setFailure(error)
     this.#lifecycle.finish(error)
     this.#condition.status.error(error)
     if (!isSeen) this.#condition.warn(`ended: ${error.message}`)
-    // Releases the folder. The next start must not serve the state of a failed replica.
+    // Shut down to release the folder. Drop the monitor first, so that the next start does not
+    // trust the state of a failed replica.
     this.#monitor = undefined
     this.#lifecycle.shutDown()
   }
@@ -574,7 +595,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     servicesOf(this.#mailbox)?.holdLinks(this, [])
     if (!this.#condition.hasFailed) this.#unlist()
     this.#condition.status.complete()
-    // The next start must not take a stale state for the one at which this replica has closed.
+    // Mark the state as valid only if it is not stale, because the next start would serve it at
+    // once.
     this.#driver.close(this.#monitor?.tracker.knowsCommit ?? false, done)
   }
 

@@ -52,7 +52,7 @@ export function openReplica<State, Command = unknown, Result = unknown>(
   }
   checkReplicaOptions(options, mailbox.pid)
   const { group } = options
-  // Two would answer as one member.
+  // Refuse a second replica of the group, because both would answer as the same member.
   if (replicasOfNode(mailbox).byGroup.get(group)?.isLive) {
     const advice = 'use that replica, or close it first'
     const issue = `group: this node already has a replica of "${group}": ${advice}`

@@ -1,6 +1,6 @@
 /**
- * Runs one replica: gives `stepRaft` messages, time and the results of the disk, and performs its
- * effects.
+ * Runs one replica: feeds messages, timers and disk results into `stepRaft`, and performs the
+ * effects that it returns.
  *
  *     mailbox.inbox ─► ┐                                     ┌─► mailbox.outbox
  *     proposals     ─► ├─► events ─► stepRaft ─► effects ─► ─┼─► storage ─► written ─► events
@@ -38,7 +38,7 @@ import { slackMs } from '../consensus/raft/pace.ts'
 import { observation } from './replica-observer.ts'
 import { openingBlock } from './commands/opening-command.ts'
 
-/** What a replica runs on. */
+/** The dependencies and settings of a replica. */
 export interface ReplicaSetup {
   readonly group: string
   readonly members: readonly Pid[]
@@ -64,50 +64,56 @@ export interface RunningReplica {
   readonly snapshots: SnapshotWriter
   readonly compaction: Compaction
   readonly scheduler: SchedulerLike
-  /** Whether the last run has saved its commit index, as one does that closes. */
+  /** Whether the last run shut down cleanly and saved its commit index. */
   readonly wasClosed: boolean
   /** See `SavedState.missingFile`. */
   readonly missingFile: string | undefined
   run(event: RaftEvent): void
 }
 
-/** Learns what the replica does. */
+/** The callbacks through which the driver reports what the replica does. */
 export interface ReplicaHandler {
   onOpened(running: RunningReplica): void
-  /** Called before the step that takes the message. */
+  /** Called before the message is passed to `stepRaft`. */
   onMessage(from: Pid, message: RaftMessage): void
   onNote(from: Pid, note: Note): void
-  /** The state has moved on: by one block, or to a snapshot. */
+  /** The state has advanced, by one block of entries or to a snapshot. */
   onAdvanced(): void
-  /** The leader's snapshot takes the place of any other that is being written. */
+  /**
+   * A snapshot from the leader has started to arrive. It replaces any other snapshot that is being
+   * written.
+   */
   onReceiving(): void
   onStatus(status: ReplicaStatus): void
   /**
    * The replica has become the leader.
    *
-   * @param isStateCurrent whether the state has the effect of every command in the log
-   * @returns a command that precedes all others of the term, or undefined
+   * @param isStateCurrent whether every command in the log has been applied
+   * @returns a command to append before all others of the term, or undefined
    */
   onElected(isStateCurrent: boolean): unknown
   /** The read may run now. */
   onReadable(ticket: unknown): void
   onIgnored(from: Pid, reason: MessageProblem): void
-  /** Another membership is appended or committed. */
+  /** A new membership has been appended or committed. */
   onMembership(): void
   onChangeAnswered(answer: Omit<ChangeAnswer, 'type'>): void
-  /** The state is that of a snapshot: the results of the commands in it were not reported. */
+  /** A snapshot has replaced the state. The results of the commands in it were not reported. */
   onRestored(): void
-  /** There is no snapshot where one was due. */
+  /** A snapshot could not be taken or stored. */
   onSnapshotFailed(error: ClusterError): void
   /** The state does not fit on the disk, however short the log is. */
   onOutOfSpace(): void
-  /** The storage or the state machine has ended, and the replica with it. */
+  /** The replica has failed for good, as when its storage or its state machine fails. */
   onFailed(error: ClusterError): void
 }
 
 /** One replica from the opening of its storage to `close`. */
 export class ReplicaDriver {
-  /** How often the disk has confirmed writes, how long the oldest had waited, and the disk's own time. */
+  /**
+   * Running totals: the number of syncs, the time that the oldest write of each had waited, and the
+   * time that the disk itself took.
+   */
   readonly syncTotals = { syncs: 0, syncMs: 0, diskMs: 0 }
   readonly #setup: ReplicaSetup
   readonly #handler: ReplicaHandler
@@ -125,12 +131,15 @@ export class ReplicaDriver {
   #links: Links
   #timer: Subscription | undefined
   #timerAtMs = Infinity
-  /** Proposals of this task: they become one event, and one write. */
+  /** The proposals of the current task, which are batched into one event and one write. */
   #proposals: Proposal[] = []
   /** The storage's `blockedMs` at the last sync. */
   #blockedMs = 0
   #isClosed = false
-  /** The end of the log, once the replica has stopped to protect it. */
+  /**
+   * The end of the log, if the replica has stopped because a leader would overwrite committed
+   * entries.
+   */
   #disputed: LogPosition | undefined
 
   constructor(setup: ReplicaSetup, handler: ReplicaHandler) {
@@ -140,7 +149,7 @@ export class ReplicaDriver {
     this.#links = setup.mailbox.links.value
   }
 
-  /** The state has the effect of every entry up to here. */
+  /** The index of the last entry that has been applied to the state. */
   get appliedIndex(): Index {
     return this.#updater?.appliedIndex ?? 0
   }
@@ -151,12 +160,12 @@ export class ReplicaDriver {
     return Math.max(0, this.#setup.scheduler.now() - (sentMs ?? Infinity))
   }
 
-  /** How much longer than on a fast network a write or an election may take. */
+  /** The extra time to allow for a write or an election because of slow links and disks. */
   get slackMs(): number {
     return this.#raft === undefined ? 0 : slackMs(this.#raft, this.#setup.scheduler.now())
   }
 
-  /** Returns whether a slow link has carried a part of a long message within this time. */
+  /** Returns whether a piece of a long message has crossed a slow link within the last `ms`. */
   hasMovedWithin(ms: number): boolean {
     return this.#setup.scheduler.now() < (this.#link?.movedMs ?? -Infinity) + ms
   }
@@ -177,10 +186,11 @@ export class ReplicaDriver {
     })
   }
 
-  /** Adds proposals; those of one task are one write. */
+  /** Queues proposals. All proposals of one task are appended in one write. */
   propose(proposals: readonly Proposal[]): void {
     if (this.#proposals.length === 0) {
-      // A `Subscription` keeps an action that has run; it forgets an observable that has completed.
+      // Use `timer` instead of scheduling an action, because a `Subscription` would keep the
+      // finished action and leak it.
       this.#subscriptions.add(timer(0, asapScheduler).subscribe(() => this.#flushProposals()))
     }
     this.#proposals.push(...proposals)
@@ -198,17 +208,19 @@ export class ReplicaDriver {
     return this.#raft?.membership
   }
 
-  /** Asks for a change of the members once. */
+  /** Sends one request for a membership change, without retrying. */
   change(id: number, change: MembershipChange): void {
     this.#run({ type: 'change', id, change })
   }
 
-  /** Asks the leader to hand over, to any replica where `to` is undefined. */
+  /** Asks the leader to transfer its leadership to `to`, or to any replica if `to` is undefined. */
   transfer(to: Pid | undefined): void {
     this.#run({ type: 'transfer', to })
   }
 
-  /** Takes a snapshot. `compact` also removes the log that it contains. */
+  /**
+   * Takes a snapshot. With `compact`, it also discards all log entries that the snapshot includes.
+   */
   snapshot(how: 'take' | 'compact', done: SnapshotDone): void {
     if (this.#compaction !== undefined) this.#compaction[how](done)
     else
@@ -221,9 +233,8 @@ export class ReplicaDriver {
   }
 
   /**
-   * Stops; calls `done` once the storage is closed.
-   *
-   * @param hasState whether the next start may serve local reads from what is committed now
+   * Stops the replica, and calls `done` once the storage is closed.
+   * @param hasState whether the next start may serve local reads from the current commit index
    */
   close(hasState: boolean, done: () => void): void {
     this.#stop()
@@ -268,11 +279,12 @@ export class ReplicaDriver {
     this.#subscriptions.add(
       mailbox.inbox.subscribe({
         next: (envelope) => {
-          // A reply is this replica's own packet, which a handler of the peer has echoed.
+          // Ignore replies. A reply is this replica's own packet, which a handler on the peer has
+          // echoed.
           if (envelope.re !== undefined) return
           this.#onEnvelope(raft, envelope)
         },
-        // The node sends nothing any more. `close` follows.
+        // Stop stepping, because the node can no longer send. `close` is called next.
         complete: () => void (this.#isClosed = true),
       }),
     )
@@ -330,7 +342,10 @@ export class ReplicaDriver {
     }
   }
 
-  /** Fails the replica if its log needs a later state machine. @returns whether it goes on */
+  /**
+   * Fails the replica if its log needs a later version of the state machine.
+   * @returns whether the replica keeps running
+   */
   #checkVersion({ log, tuning }: Raft): boolean {
     const needed = versionOf(log.membership)
     if (needed <= tuning.version) return true
@@ -340,7 +355,7 @@ export class ReplicaDriver {
     return false
   }
 
-  /** A peer whose address refuses connections is missed at once. */
+  /** Reports a peer as lost as soon as its link goes down, without waiting for a timeout. */
   #onLinks(links: Links): void {
     const previous = this.#links
     this.#links = links
@@ -397,12 +412,16 @@ export class ReplicaDriver {
     if (inheritedIndex !== undefined && raft.role === 'leader') this.#openTerm(raft, inheritedIndex)
   }
 
-  /** @param inheritedIndex the last entry of the earlier terms */
+  /**
+   * Appends the handler's opening command, if any, when this replica has become the leader.
+   * @param inheritedIndex the last entry of the earlier terms
+   */
   #openTerm({ log }: Raft, inheritedIndex: Index): void {
-    // The first entry of a log is the founding, and no command.
+    // A log with only its first entry has no command to apply, because that entry is the founding
+    // membership.
     const isNew = inheritedIndex === 1 && log.base.index === 0
     const command = this.#handler.onElected(isNew || this.appliedIndex >= inheritedIndex)
-    // Not through the queue of steps, where a proposal may be waiting.
+    // Step directly and bypass the queue, in which another proposal may be waiting.
     if (command !== undefined)
       this.#step({ type: 'propose', proposals: [openingBlock(log, command)] })
   }
@@ -423,7 +442,8 @@ export class ReplicaDriver {
       }
       case 'read-snapshot': {
         const { to, id, offset } = effect
-        // Heartbeats wait behind one part at most, and a broken connection loses little.
+        // Read the chunk only when the link is free. Heartbeats then wait behind at most one chunk,
+        // and a broken connection loses little.
         this.#link?.whenFree(to, (windowBytes) =>
           storage.readSnapshot(id, offset, Math.min(effect.bytes, windowBytes), (bytes) =>
             this.#run({ type: 'snapshot-read', to, id, offset, bytes }),
@@ -459,11 +479,11 @@ export class ReplicaDriver {
         this.#handler.onChangeAnswered(effect)
         return
       case 'refused':
-      // `Proposals` sends refused proposals again.
+      // Nothing to do: `Proposals` retries refused proposals.
     }
   }
 
-  /** Writes a part of the snapshot of a leader; the last one completes it. */
+  /** Writes a chunk of the leader's snapshot, and finishes the snapshot after the last chunk. */
   #writeSnapshot(part: Extract<RaftEffect, { readonly type: 'write-snapshot' }>): void {
     const { storage } = this.#setup
     const { id, offset, bytes, isLast } = part
@@ -490,7 +510,8 @@ export class ReplicaDriver {
 
   #armTimer(raft: Raft, nowMs: number): void {
     const atMs = nextTimerMs(raft, nowMs)
-    // A timer that fires too early is harmless, and cheaper than a new one after every message.
+    // Keep an existing timer that fires earlier. That is harmless, and cheaper than a new timer
+    // after every message.
     if (atMs >= this.#timerAtMs || atMs === Infinity) return
     this.#timer?.unsubscribe()
     this.#timerAtMs = atMs
@@ -508,7 +529,7 @@ export class ReplicaDriver {
     this.#halt(error)
   }
 
-  /** Ends without another step. */
+  /** Stops the replica with an error, without running another step. */
   #halt(error: ClusterError): void {
     this.#handler.onFailed(error)
     this.#stop()

@@ -16,14 +16,17 @@ import {
 } from 'rxjs'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 
-/** The parts of a replica, as they end. */
+/** The callbacks through which the parts of a replica are shut down. */
 export interface LifecycleSetup {
   readonly group: string
   readonly scheduler: SchedulerLike
   readonly handOverMs: number
   /** Called once, when the replica fails or begins to close. */
   onEnding(): void
-  /** Returns what emits when it leads no more; undefined if it has nobody to hand over to. */
+  /**
+   * Prepares a leadership transfer, whose `isOver` emits once the replica no longer leads. Returns
+   * undefined unless this replica is a leader with other voters.
+   */
   handOver(): { readonly isOver: Observable<unknown>; start(): void } | undefined
   /** Ends all calls with an error. */
   finish(error: ClusterError): void
@@ -31,12 +34,12 @@ export interface LifecycleSetup {
   release(done: () => void): void
 }
 
-/** The end of one replica. */
+/** Runs the shutdown of one replica. */
 export class ReplicaLifecycle {
-  /** Why it has ended. */
+  /** Why the replica has ended. */
   end: ClusterError | undefined
   isShutDown = false
-  /** Unsubscribed when the calls end. */
+  /** The subscriptions that last until the replica stops serving calls. */
   readonly subscriptions = new Subscription()
   readonly closed = new ReplaySubject<void>()
   readonly #setup: LifecycleSetup
@@ -48,7 +51,10 @@ export class ReplicaLifecycle {
     this.#ending = new Subscription(setup.onEnding)
   }
 
-  /** A leader hands over first, so that the others need not miss it. */
+  /**
+   * Closes the replica. A leader transfers its leadership first, so that the group need not wait
+   * for an election timeout.
+   */
   close(): void {
     if (this.#isClosing) return
     this.#isClosing = true

@@ -19,10 +19,14 @@ export interface ReplicaObserver {
     nowMs: number,
   ): void
   /**
-   * A command was given to the state machine; `outcome` has its result, and the hash of the state.
+   * A command has been applied to the state machine. `outcome` has its result and the hash of the
+   * state.
    */
   applied(pid: Pid, group: string, header: CommandHeader, index: Index, outcome: unknown): void
 }
 
-/** Without an observer, a replica pays for one comparison per step and command. */
+/**
+ * The process-wide observer. Without one, a replica pays for only one comparison per step and
+ * command.
+ */
 export const observation: { observer: ReplicaObserver | undefined } = { observer: undefined }

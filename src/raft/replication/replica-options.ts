@@ -19,9 +19,15 @@ import { type Pid, textPidAdvice } from '../../common/model/pid.ts'
 import type { ReplicaOptions } from './replica.ts'
 import { TARGET_VERSIONS, declaredVersion } from './state/state-machine.ts'
 
-/** Heartbeats per election timeout. Each takes an idle process some milliseconds. */
+/**
+ * Heartbeats per election timeout. There are few, because each costs an idle process a few
+ * milliseconds.
+ */
 const HEARTBEATS = 4
-/** Full append requests that a follower may have unanswered: far fewer than its queue holds. */
+/**
+ * Maximum number of full append requests in flight per follower. It is far below what the
+ * follower's send queue holds.
+ */
 const REQUESTS_IN_FLIGHT = 256
 
 const OPTIONS = {
@@ -58,7 +64,7 @@ export function checkReplicaOptions<S, C, R>(options: ReplicaOptions<S, C, R>, p
   if (options.machine.migrate !== undefined && declaredVersion(options.machine) !== undefined) {
     checkArgument('openReplica', 'machine.migrate', options.machine.migrate, A_FUNCTION)
   }
-  // It would not be the same name at the other replicas.
+  // Reject lone surrogates, because encoding would change the name that the other replicas see.
   if (/\p{Surrogate}/u.test(options.group)) {
     throw invalidArgument('openReplica', ['group: expected well-formed Unicode'])
   }
@@ -77,14 +83,14 @@ function problemOfMembers(members: readonly unknown[], pid: Pid): string | undef
   return members.includes(pid) ? undefined : `this node's pid, ${pid}, is missing`
 }
 
-/** Returns the timeouts of the options, and sizes that fit into a message. */
+/** Derives the Raft timeouts from the options, and the request sizes from the message limits. */
 export function tuningOf<S, C, R>(
   options: ReplicaOptions<S, C, R>,
   limits: MessageLimits,
 ): RaftTuning {
   const { electionTimeoutMs = RAFT_TUNING.electionTimeoutMs } = options
   const room = roomOf(limits, options.group)
-  // One half of an append request is for entries, the other for the frames of their blocks.
+  // Use half of an append request for entries, and the other half for the overhead of their blocks.
   const half = Math.floor(room.maxMessageBytes / 2)
   const blocks = Math.min(half / BLOCK_FRAME.bytes, room.maxMessageValues / BLOCK_FRAME.values)
   return {

@@ -22,7 +22,7 @@ import { systemEnvironment } from '../../common/runtime/system.ts'
 
 const A_REPLICA = withMethods('a replica returned by openReplica', 'read')
 
-/** A job has no name, so its function identifies it. */
+/** A number for each job function, which identifies the job because it has no name. */
 const JOB_NUMBERS = new WeakMap<object, number>()
 let jobCount = 0
 
@@ -87,7 +87,10 @@ export function whileLeader<T>(
   return marked('whileLeader', leaderJobs(replica, project).pipe(tap({ subscribe })))
 }
 
-/** @internal `whileLeader` for the library's own work, which is no reason to hand over during a close. */
+/**
+ * @internal `whileLeader` for the library's own jobs, which do not trigger a leadership transfer
+ *   when the node closes.
+ */
 export function leaderJobs<T>(
   ...[replica, project]: Parameters<typeof whileLeader<T>>
 ): Observable<T> {
@@ -120,7 +123,7 @@ export function leaderJobs<T>(
     })
   return status.pipe(
     map(({ role, term }) => (role === 'leader' ? term : undefined)),
-    // A closed replica leads no more.
+    // Stop the job when the replica closes.
     endWith(undefined),
     distinctUntilChanged(),
     switchMap((term) => {

@@ -1,4 +1,4 @@
-/** The requests with which commands inspect and change the groups of another node. */
+/** The requests with which the CLI inspects and changes the Raft groups of another node. */
 import { EMPTY, type Observable, expand, map, of, reduce, takeUntil, toArray } from 'rxjs'
 import type { GroupMailbox, MemberChange } from '../replica.ts'
 import type { CompactionReport, LockReport, ReplicaReport } from './report.ts'
@@ -14,7 +14,7 @@ import { handle } from '../../../services/requests/handle.ts'
 import { isObject } from '../../../common/base/fields.ts'
 import { request } from '../../../services/requests/request.ts'
 
-/** They travel like the requests to a store of this name. */
+/** A reserved group name. Admin requests use the channel of a store with this name. */
 const ADMIN_GROUP = '\0admin'
 
 type AdminRequest =
@@ -31,7 +31,10 @@ const ADMIN: RequestDefinition<TypeGuard<AdminRequest>, TypeGuard<readonly unkno
   decodeReply: (value) => (Array.isArray(value) ? { value } : { issues: ['msg: not a list'] }),
 }
 
-/** Answers for all replicas of a node, once, until it closes. A hand-made mailbox has no channel. */
+/**
+ * Serves admin requests for all replicas of a node until it closes. It runs once per node, and does
+ * nothing for a mailbox without node services.
+ */
 export const serveAdmin = nodePart((mailbox: GroupMailbox): void => {
   const channel = servicesOf(mailbox)?.groupChannel('store', ADMIN_GROUP)
   if (channel === undefined) return
@@ -40,7 +43,9 @@ export const serveAdmin = nodePart((mailbox: GroupMailbox): void => {
     .subscribe()
 })
 
-/** Emits the reports of a peer's replicas. A peer that has never had one does not reply. */
+/**
+ * Emits the reports of a peer's replicas. A peer that has never opened a replica does not reply.
+ */
 export function askReports(
   node: Mailbox,
   pid: Pid,
@@ -130,7 +135,7 @@ function isRequest(value: unknown): value is AdminRequest {
   if (type === 'compact') return true
   if (type === 'locks') return typeof after === 'string'
   if (type !== 'change' || !isObject(change)) return false
-  // `change` checks the rest.
+  // Check only the pids here. `Replica.change` validates the rest.
   const { add = [] } = change
   return Array.isArray(add) && add.every((peer) => isObject(peer) && isPid(peer['pid']))
 }

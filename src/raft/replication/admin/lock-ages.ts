@@ -1,10 +1,10 @@
 /** How long the locks of a store have been held. It is not part of the replicated state. */
 import type { LockReport } from './report.ts'
 
-/** The leases of a store, and its clock. The clock stands still while there is no leader. */
+/** The leases of a store, and the store's clock, which stands still while there is no leader. */
 export interface LeaseView {
   readonly nowMs: number
-  /** The leases that hold or wait for each lock, in their order. */
+  /** For each lock, the lease of its holder followed by those of its waiters. */
   readonly queues: ReadonlyMap<string, readonly number[]>
   has(lease: number): boolean
 }
@@ -15,13 +15,18 @@ interface LockOwner {
   blocksSinceMs: number | undefined
 }
 
-/** After a snapshot is loaded, ages start again from 0. */
+/**
+ * Tracks how long each lock has been held. After a snapshot is loaded, the ages start again from 0.
+ */
 export class LockAges {
-  /** The leases of singletons, which hold their locks for good while others stand by. */
+  /**
+   * The leases of singleton jobs. They hold their locks permanently, so their waiters do not count
+   * as blocked.
+   */
   readonly singletons = new Set<number>()
   readonly #owners = new Map<string, LockOwner>()
 
-  /** Call it whenever the clock advances. */
+  /** Records new holders and waiters. Call it whenever the store's clock advances. */
   update({ nowMs, queues }: LeaseView): void {
     for (const [name, queue] of queues) {
       const lease = queue[0] as number

@@ -1,11 +1,11 @@
-/** The replicas of each node, for those who monitor it. */
+/** A registry of each node's replicas, for monitoring and administration. */
 import type { GroupMembers, MemberChange, ReplicaEvent } from '../replica.ts'
 import type { CompactionReport, LockReport, ReplicaReport, StoreReport } from './report.ts'
 import { type Observable, Subject } from 'rxjs'
 import type { RunningWork } from '../../../common/ports/facilities/running-work.ts'
 import { nodePart } from '../../../common/ports/node-services.ts'
 
-/** What can be seen of a replica, and done to it, from outside. */
+/** The interface of a replica for monitoring and administration. */
 export interface ManagedReplica {
   readonly isLive: boolean
   report(): ReplicaReport
@@ -14,10 +14,10 @@ export interface ManagedReplica {
   readonly store: ManagedStore | undefined
 }
 
-/** What a store adds. */
+/** The additional admin interface of a replica that runs a store. */
 export interface ManagedStore {
   report(): StoreReport
-  /** Emits one page of locks, in order of their names; an empty one at the end. */
+  /** Emits one page of locks, sorted by name. An empty page marks the end. */
   locks(after: string | undefined): Observable<readonly LockReport[]>
 }
 
@@ -33,12 +33,15 @@ export type ReplicaLogEvent = { readonly group: string } & (
 
 /** The replicas of one node. */
 export interface NodeReplicas {
-  /** A replica that has failed stays until it is closed or opened again. */
+  /**
+   * The replicas by group name. A replica that has failed stays listed until it is closed or opened
+   * again.
+   */
   readonly byGroup: Map<string, ManagedReplica>
   readonly logEvents: Subject<ReplicaLogEvent>
 }
 
-/** Takes a node, or any of its mailboxes. */
+/** Returns the replicas of a node, given the node or any of its mailboxes. */
 export const replicasOfNode = nodePart<NodeReplicas>(() => ({
   byGroup: new Map(),
   logEvents: new Subject(),
@@ -49,11 +52,17 @@ export interface ReplicaOwner {
   readonly mailbox: object
   readonly group: string
   readonly work: RunningWork
-  /** Whether `whileLeader` has been subscribed to. The replica then hands over when its node closes. */
+  /**
+   * Whether `whileLeader` has been subscribed to. If so, the replica transfers its leadership when
+   * its node closes.
+   */
   hasJobs?: boolean
 }
 
-/** The node and the group of each replica, by its `status`, which a wrapper passes on too. */
+/**
+ * The node and the group of each replica. The key is the replica's `status`, so that the lookup
+ * also works for a wrapper around a replica.
+ */
 export const REPLICA_OWNERS = new WeakMap<object, ReplicaOwner>()
 
 /** Returns a report of each replica of a node in this process. */

@@ -1,4 +1,4 @@
-/** Counts and times the calls of a node's stores. They are kept apart from the calls of services. */
+/** Counts and times the calls to a node's stores, separately from the calls to services. */
 import { type Observable, defer, tap } from 'rxjs'
 import { type CallMeter, CallMeters } from '../../../services/flow/call-meters.ts'
 import { nodePart, servicesOf } from '../../../common/ports/node-services.ts'
@@ -6,19 +6,22 @@ import { nodePart, servicesOf } from '../../../common/ports/node-services.ts'
 /** Returns the meter of a store's call, such as `put`. */
 export type MeterOf = (call: string) => CallMeter | undefined
 
-/** Returns undefined for a hand-made mailbox. A meter's name is `store GROUP: CALL`. */
+/**
+ * Returns the meters of a node's stores, or undefined for a mailbox without node services. Each
+ * meter is named `store GROUP: CALL`.
+ */
 export const storeMetersOf = nodePart((mailbox): CallMeters | undefined => {
   const tallies = servicesOf(mailbox)?.tallies
   return tallies && new CallMeters(tallies.nowMs)
 })
 
-/** Splits the name of a meter. */
+/** Splits the name of a meter into its group and its call. */
 export function storeCallOf(name: string): { readonly group: string; readonly call: string } {
   const [, group = name, call = name] = /^store (.*): (\w+)$/s.exec(name) ?? []
   return { group, call }
 }
 
-/** Returns the meters of one store handle. Each appears with the first use of its call. */
+/** Returns the meters of one store handle. Each meter is created when its call is first used. */
 export function metersFor(mailbox: object, group: string): MeterOf {
   const meters = storeMetersOf(mailbox)
   const known = new Map<string, CallMeter>()

@@ -1,18 +1,21 @@
 /**
- * How many commands of a process may be on their way.
+ * Limits how many commands of a process may be in flight.
  *
- * The renewal of a lease passes the commands that wait, but not those that were sent. Their results
- * come first, and each runs the code of its subscriber, which can be slow: `mergeMap` alone takes
+ * A lease renewal overtakes queued commands, but not those that were already sent. Their results
+ * come first, and each result runs its subscriber's code, which can be slow: `mergeMap` alone takes
  * half a millisecond per result while half a million values wait in it.
  */
 
 const COMMANDS = { min: 64, first: 512 } as const
-/** How long the subscribers of a whole window may take. */
+/** The target time for the subscribers to process the results of a full window. */
 const WINDOW_MS = 200
-/** One result in this many is timed. */
+/** The sampling interval: only every 16th result is timed. */
 const TIMED_EVERY = 16
 
-/** Grows by one command with each result, while subscribers are quick. */
+/**
+ * The window of commands in flight. It grows by one with each result, as long as the subscribers
+ * are fast.
+ */
 export class CommandWindow {
   commands: number = COMMANDS.first
   readonly #nowMs: () => number
@@ -23,12 +26,19 @@ export class CommandWindow {
     this.#nowMs = nowMs
   }
 
-  /** @returns the value to pass to `endResult` */
+  /**
+   * Call this before a result is delivered.
+   * @returns the value to pass to `endResult`
+   */
   beginResult(): number | undefined {
     return ++this.#results % TIMED_EVERY === 0 ? this.#nowMs() : undefined
   }
 
-  /** @param pending the commands without a result. The next burst may have slower subscribers. */
+  /**
+   * Resizes the window after a result was delivered.
+   * @param pending the number of commands without a result. The window shrinks with it, because the
+   *   next burst may have slower subscribers.
+   */
   endResult(beganMs: number | undefined, pending: number): void {
     if (beganMs !== undefined) this.#meanMs += (this.#nowMs() - beganMs - this.#meanMs) / 16
     const affordable = Math.max(COMMANDS.min, WINDOW_MS / Math.max(0, this.#meanMs))

@@ -1,23 +1,26 @@
 /**
- * Cuts the commands of a session into blocks, so that those of one key take effect in order.
+ * Groups the commands of a session into blocks (batches), so that the commands of each key take
+ * effect in order.
  *
- * Any block may be lost while a later one arrives: a link drops it, or a leader that is overloaded
- * or handing over. Its repeat then enters the log behind the later one, and members of every release
- * apply a session's commands as they come. But a block is appended as a whole. So the unanswered
- * commands of one key always share a block, and the next one waits for their results:
+ * Any block may be lost while a later one arrives: a link may drop it, and so may a leader that is
+ * overloaded or transferring its leadership. The retry then enters the log after the later block,
+ * and members of every release apply commands in log order. But a block is appended atomically. So
+ * the unanswered commands of one key always share a block, and that key's next command waits for
+ * their results:
  *
  *     commands   a1 b1 a2 │ c1 │ a3 d1 a4
  *     blocks     sent     │sent│ waits until a1 and a2 have results
  *
- * What follows a waiting command waits too, so that the order across keys holds without faults.
+ * The commands after a waiting command wait too. Without faults, the order across keys is therefore
+ * kept as well.
  */
 import type { BlockBudget } from '../members/message-budget.ts'
 
 const ENTRY_HEADER_BYTES = 5
 
 /**
- * The keys that a command writes. A command with an empty list only keeps its place in the order.
- * A command without a list passes those that wait.
+ * The keys that a command writes. With an empty list, the command still queues behind waiting
+ * commands. With `undefined`, it overtakes them.
  */
 export type CommandKeys = readonly string[] | undefined
 
@@ -30,15 +33,17 @@ interface Keyed {
 export interface NumberedCommand<Command extends Keyed = Keyed> {
   readonly number: number
   readonly command: Command
-  /** The block in which it was first sent, counted from 1; 0 while it waits. */
+  /** The number of the block in which the command was first sent, from 1; 0 while it waits. */
   block: number
 }
 
-/** The commands of one session that wait to be sent, and the keys that they wait for. */
+/**
+ * Holds back the commands of a session while an earlier block with one of their keys is unanswered.
+ */
 export class KeySequencer<Command extends Keyed> {
-  /** Oldest first. */
+  /** The commands that are held back, oldest first. */
   readonly #waiting = new Set<NumberedCommand<Command>>()
-  /** The latest command of each key that was sent and has no result. */
+  /** For each key, the latest command that was sent and has no result yet. */
   readonly #latest = new Map<string, NumberedCommand<Command>>()
   #lastBlock = 0
 
@@ -46,7 +51,7 @@ export class KeySequencer<Command extends Keyed> {
     return this.#waiting.size > 0
   }
 
-  /** Adds commands behind those that wait, and returns the blocks that may be sent now. */
+  /** Queues commands, and returns the blocks that may be sent now. */
   admit(
     commands: readonly NumberedCommand<Command>[],
     budget: BlockBudget,
@@ -73,7 +78,10 @@ export class KeySequencer<Command extends Keyed> {
     return blocks.all
   }
 
-  /** A command has its result. Those before it in its block have taken effect too. */
+  /**
+   * Releases the keys of a command that has its result. The earlier commands in its block have
+   * taken effect too.
+   */
   end(numbered: NumberedCommand<Command>): void {
     for (const key of numbered.command.keys ?? []) {
       if (this.#latest.get(key) === numbered) this.#latest.delete(key)
@@ -86,7 +94,10 @@ export class KeySequencer<Command extends Keyed> {
   }
 }
 
-/** Returns the blocks that repeat the commands that were sent. It joins blocks, and splits none. */
+/**
+ * Returns the blocks in which to resend commands. It may join the original blocks, but never splits
+ * one.
+ */
 export function blocksOf<Command extends Keyed>(
   commands: Iterable<NumberedCommand<Command>>,
   budget: BlockBudget,
@@ -120,7 +131,10 @@ class Blocks<Command extends Keyed> {
     this.#budget = budget
   }
 
-  /** Returns whether there is a last block, and it can take this much more. */
+  /**
+   * Returns whether the last block, if there is one, has room for `count` more commands of `bytes`
+   * in total.
+   */
   hasRoom(count: number, bytes: number): boolean {
     const { blockBytes, blockCommands } = this.#budget
     const length = this.all.at(-1)?.length ?? Infinity

@@ -5,10 +5,10 @@
  *                 ▲                    │
  *                 └── another leader, or the oldest one has waited for a while
  *
- * A command that is sent again may be in the log twice. It has the number that it had, so it is
- * applied once. Only a window of commands is sent at a time, so that upkeep, which ignores the
- * window, never waits behind many of them. `KeySequencer` keeps repeats from changing the order of
- * the commands of a key.
+ * A retried command may be in the log twice. It keeps its sequence number, so it is applied only
+ * once. Only a window of commands is in flight at a time. Upkeep commands, such as lease renewals,
+ * bypass the window and so never wait behind many others. `KeySequencer` keeps retries from
+ * reordering the commands of a key.
  */
 import { type BlockBudget, blockBudget } from '../members/message-budget.ts'
 import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
@@ -30,17 +30,20 @@ import {
   blocksOf,
 } from './key-sequencer.ts'
 
-/** A command without a result. */
+/** A proposed command that has no result yet. */
 export interface PendingCommand {
-  /** Has room for its header. */
+  /** The encoded command, with room at the start for its header. */
   readonly payload: Uint8Array
   readonly isUpkeep?: boolean
   readonly keys?: CommandKeys
-  /** Called once. */
+  /** Called once, with the command's outcome. */
   settle(outcome: PendingOutcome): void
 }
 
-/** What becomes of a proposed command. `ended`: one that was sent may still be applied. */
+/**
+ * The outcome of a proposed command. After `ended`, a command that was already sent may still be
+ * applied.
+ */
 export type PendingOutcome =
   | Exclude<CommandOutcome<unknown, unknown>, { readonly type: 'expired' | 'outdated' }>
   | { readonly type: 'ended'; readonly wasSent: boolean; readonly cause: ClusterError }
@@ -49,15 +52,18 @@ export type PendingOutcome =
 /** Sends entries to the leader, which may be this replica. */
 export type Propose = (proposals: readonly Proposal[]) => void
 
-/** What may be sent and without a result: in bytes, and in full blocks. */
+/** The limits on unanswered commands: in bytes, and in full blocks. */
 const WINDOW_BYTES = 4 * 1024 * 1024
 const WINDOW_BLOCKS = 256
 
 type NumberedCommand = Numbered<PendingCommand>
 
-/** The commands of one process, in one session at a time. */
+/** Numbers, sends and retries the commands of one process, in one client session at a time. */
 export class Proposals {
-  /** The users' commands without a result, and their bytes. Upkeep does not count. */
+  /**
+   * The number and total size of the application's unanswered commands. Upkeep commands, such as
+   * lease renewals, are not counted.
+   */
   size = 0
   bytes = 0
   readonly #budget: () => BlockBudget
@@ -66,21 +72,21 @@ export class Proposals {
   readonly #propose: Propose
   readonly #newNonce: () => number
   #session: Index | undefined
-  /** Names the session that was asked for. */
+  /** The nonce of the session that has been requested but not yet opened. */
   #nonce: number | undefined
-  /** By number, ascending. */
+  /** The unanswered commands that have a sequence number, in ascending order. */
   readonly #numbered = new Map<number, NumberedCommand>()
   #lastNumber = 0
   readonly #sequencer = new KeySequencer<PendingCommand>()
-  /** Commands without a number, oldest first. */
+  /** The commands that have no sequence number yet, oldest first. */
   #queued = new Set<PendingCommand>()
-  /** Those of them that are upkeep. */
+  /** The upkeep commands among `#queued`, which bypass the window. */
   #upkeep = new Set<PendingCommand>()
-  /** Whether a leader takes proposals. */
+  /** Whether a leader is known, so that proposals can be sent. */
   #isOpen = false
   /** The results of commands up to this number may have been missed. */
   #missed = 0
-  /** What had waited longest at the last `checkProgress`: a nonce, or a command. */
+  /** The oldest unanswered item at the last `checkProgress`: a session's nonce, or a command. */
   #oldestSeen: number | NumberedCommand | undefined
   #stuckChecks = 0
 
@@ -104,7 +110,7 @@ export class Proposals {
     return this.#queued.size + this.#numbered.size === 0
   }
 
-  /** The users' commands without a result. */
+  /** The application's unanswered commands, without upkeep commands. */
   get pending(): PendingCommand[] {
     const numbered = [...this.#numbered.values()].map(({ command }) => command)
     return [...numbered, ...this.#queued].filter(({ isUpkeep }) => isUpkeep !== true)
@@ -117,7 +123,10 @@ export class Proposals {
     this.#count(command, 1)
   }
 
-  /** Removes a command that was never sent. @returns whether it was so */
+  /**
+   * Removes a command if it is still queued.
+   * @returns whether it was removed
+   */
   cancel(command: PendingCommand): boolean {
     if (!this.#queued.delete(command)) return false
     this.#upkeep.delete(command)
@@ -147,8 +156,7 @@ export class Proposals {
   }
 
   /**
-   * Sends everything again: the former leader may have lost it.
-   *
+   * Handles a change of leader. Resends everything, because the old leader may have lost it.
    * @param isOpen whether there is a leader
    */
   onLeader(isOpen: boolean): void {
@@ -158,7 +166,10 @@ export class Proposals {
     this.flush()
   }
 
-  /** Sends everything again if the oldest command is that of the last call: later ones may pass. */
+  /**
+   * Resends everything if the oldest unanswered command is the same as at the last call. Only the
+   * oldest command is checked, because later ones may get through while it is lost.
+   */
   checkProgress(mayBeSlow = (_checks: number): boolean => false): void {
     const [oldest = this.#nonce] = this.#numbered.values()
     const isStuck = oldest === this.#oldestSeen && this.#isOpen
@@ -169,13 +180,13 @@ export class Proposals {
     this.#resend()
   }
 
-  /** Sends those of these commands again that have no result. */
+  /** Resends any of the given commands that still have no result. */
   repeat(commands: readonly CommandHeader[]): void {
     const own = commands.filter(({ session }) => session === this.#session)
     this.#send([own.flatMap(({ number }) => this.#numbered.get(number) ?? [])])
   }
 
-  /** Ends the commands that wait for a session which the group has refused. */
+  /** Fails the queued commands, because the group has refused to open their session. */
   refuseSession(nonce: number, error: unknown): void {
     if (nonce !== this.#nonce) return
     this.#nonce = undefined
@@ -184,7 +195,10 @@ export class Proposals {
     }
   }
 
-  /** Results were not reported: those in a snapshot, or those of a replica that is gone. */
+  /**
+   * Records that results may have been missed, because they were in a snapshot or their relaying
+   * replica is gone.
+   */
   onMissed(): void {
     this.#missed = this.#lastNumber
   }
@@ -223,7 +237,7 @@ export class Proposals {
     this.abandon(cause, { type: 'ended', wasSent: false, cause })
   }
 
-  /** Ends the present commands; those that were not sent get the outcome `unsent`. */
+  /** Ends all current commands. The unsent ones get the outcome `unsent`. */
   abandon(cause: ClusterError, unsent: PendingOutcome): void {
     const sent = [...this.#numbered.values()]
     const queued = [...this.#queued]
@@ -265,8 +279,8 @@ export class Proposals {
   }
 
   /**
-   * The session was ended for newer ones. Later entries of it have no effect. So the commands
-   * without a result go on in the next session, unless their result may have been missed.
+   * Handles the eviction of this client's session, whose later entries have no effect. Unanswered
+   * commands move to a new session, unless they may have been applied without a reported result.
    */
   #onExpired(): void {
     const commands = [...this.#numbered.values()]

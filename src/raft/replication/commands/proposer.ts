@@ -22,24 +22,26 @@ import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import type { CommandKeys } from './key-sequencer.ts'
 
 const PENDING_MAX = 10_000
-/** The bytes of the commands without a result, whatever their number. */
+/** Maximum total size of the unanswered commands, whatever their number. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024
-/** Nonces are below this number. */
+/** The exclusive upper bound of session nonces. */
 export const NONCES = 2 ** 48
 
 type Caller = 'user' | 'library' | 'upkeep'
 
 export interface ProposerSetup {
   readonly group: string
-  /** Default: 10,000. */
+  /** Maximum number of unanswered commands. Default: 10,000. */
   readonly maxPending?: number | undefined
-  /** Commands are sent again if the oldest has no result after this time. Default: never. */
+  /** Commands are resent if the oldest has no result after this time. Default: never. */
   readonly retryMs?: number
-  /** Returns whether a command that has waited this long may just be slow, and not lost. */
+  /** Returns whether a command that has waited this long may be merely slow instead of lost. */
   readonly mayBeSlow?: (waitedMs: number) => boolean
-  /** Default: that of the default limits. */
+  /**
+   * Returns the size limits of commands and blocks. Default: those for the default message limits.
+   */
   readonly budget?: () => BlockBudget
-  /** Returns why no command is taken at present. */
+  /** Returns the error with which new commands are currently refused, if any. */
   readonly refusal?: () => ClusterError | undefined
   readonly scheduler: SchedulerLike
   readonly random: Random
@@ -48,7 +50,7 @@ export interface ProposerSetup {
 
 /** Proposes commands, each of which takes effect at most once. */
 export class Proposer<Command, Result> {
-  /** Learns of leaders and results. */
+  /** The pending commands. The owner reports leader changes and results to this object. */
   readonly proposals: Proposals
   readonly #setup: ProposerSetup
   readonly #codec: Codec = messagePack()
@@ -69,7 +71,7 @@ export class Proposer<Command, Result> {
     )
   }
 
-  /** The size of the largest encoded command. */
+  /** Maximum size of an encoded command. */
   get commandBytesMax(): number {
     return (this.#setup.budget?.().commandBytes ?? COMMAND_BYTES_MAX) - COMMAND_OFFSET
   }
@@ -79,12 +81,18 @@ export class Proposer<Command, Result> {
     return this.#propose(command, 'user')
   }
 
-  /** Like `propose`, but copies nothing: the caller must neither change nor pass on the result. */
+  /**
+   * Like `propose`, but does not copy the result, so the caller must neither modify it nor pass it
+   * on.
+   */
   submit(command: Command, keys?: CommandKeys): Observable<{ readonly result: Result }> {
     return this.#propose(command, 'library', keys)
   }
 
-  /** Proposes a command of the library itself. It is never `OVERLOADED`, and waits for no window. */
+  /**
+   * Proposes a housekeeping command of the library, such as a lease renewal. It never fails with
+   * `OVERLOADED`, and bypasses the send window.
+   */
   upkeep(command: Command, keys?: CommandKeys): Observable<Applied<Command, Result>> {
     return this.#propose(command, 'upkeep', keys)
   }
@@ -104,7 +112,7 @@ export class Proposer<Command, Result> {
       }
       const current = proposed
       return current.subscribe(subscriber, () => {
-        // The next subscription begins anew.
+        // Cancel the command if it is still queued. The next subscription then proposes it afresh.
         if (!this.proposals.cancel(current)) return
         proposed = undefined
         this.#ended.next(current)
@@ -112,7 +120,7 @@ export class Proposer<Command, Result> {
     })
   }
 
-  /** Completes once the users' commands that are pending at the subscription have ended. */
+  /** Completes once all application commands that are pending at subscription time have ended. */
   untilAnswered(): Observable<never> {
     return new Observable((subscriber) => {
       const left = new Set(this.proposals.pending)
@@ -173,13 +181,18 @@ export class Proposer<Command, Result> {
     ])
   }
 
-  /** A result makes room in the window, and frees its keys. */
+  /**
+   * Sends more commands after a result, which has made room in the window and released its keys.
+   */
   readonly #onSettled = (command: PendingCommand): void => {
     if (this.proposals.hasQueued && this.#end === undefined) this.#scheduleFlush()
     if (this.#ended.observed) this.#ended.next(command)
   }
 
-  /** The commands of one task go to the leader in one message. */
+  /**
+   * Schedules a flush in a microtask, so that the commands of one task go to the leader in one
+   * message.
+   */
   #scheduleFlush(): void {
     this.#flush ??= asapScheduler.schedule(() => {
       this.#flush = undefined
@@ -200,7 +213,7 @@ export class Proposer<Command, Result> {
   }
 }
 
-/** A command with its subscribers, and its result for later ones. */
+/** A proposed command with its subscribers. It keeps its outcome for late subscribers. */
 class ProposedCommand<Command, Result> implements PendingCommand {
   readonly payload: Uint8Array
   readonly isUpkeep: boolean
@@ -224,7 +237,10 @@ class ProposedCommand<Command, Result> implements PendingCommand {
     this.#group = group
   }
 
-  /** @param onAbandoned called when the last subscriber leaves before the result is there */
+  /**
+   * Adds a subscriber, and returns its teardown.
+   * @param onAbandoned called when the last subscriber leaves before the result arrives
+   */
   subscribe(subscriber: Subscriber<Applied<Command, Result>>, onAbandoned: () => void): () => void {
     if (this.#outcome === undefined) this.#subscribers = append(this.#subscribers, subscriber)
     else this.#emit(subscriber, this.#outcome)

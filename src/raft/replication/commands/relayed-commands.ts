@@ -1,11 +1,12 @@
 /**
- * Commands of nodes that have no replica, from their arrival at this one until it has applied them.
+ * Relays the commands of client nodes, which have no replica, and tracks them until this replica
+ * has applied them.
  *
  *     client ── block ────► replica ── proposal ─► leader
  *     client ◄─ outcome ─── replica ◄─ entries ──── leader
  *
- * A block is proposed again to each new leader. Its commands have the numbers of their client, so
- * that each is applied once.
+ * A block is proposed again to each new leader. Its commands keep their client's sequence numbers,
+ * so each is applied only once.
  */
 import { type MessageLimits, fits, lowerLimits, roomOf } from '../members/message-budget.ts'
 import { type CommandHeader, decodeCommand, decodeSession } from '../../consensus/log/command.ts'
@@ -18,17 +19,23 @@ import type { Proposal } from '../../consensus/raft/raft-state.ts'
 import type { Propose } from './proposals.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 
-/** What became of the entries of a block, by the numbers of the commands. */
+/** The outcomes of the commands in a block, by sequence number. */
 export interface BlockOutcome {
-  /** That of the commands, or the one that the block has begun for the client with this nonce. */
+  /**
+   * The session of the commands, or the new session that the block has opened for the client with
+   * `nonce`.
+   */
   readonly session: Index
   readonly nonce?: number | undefined
   readonly applied: readonly (readonly [number: number, index: Index, result: unknown])[]
-  /** The state machine threw. */
+  /** The commands for which the state machine threw. */
   readonly failed: readonly (readonly [number: number, message: string])[]
-  /** Their session had ended. */
+  /** The commands whose session had been evicted. */
   readonly expired: readonly number[]
-  /** Whether some results did not fit. The client sends those commands again, and gets them then. */
+  /**
+   * Whether some results did not fit into the message. The client resends those commands to get
+   * their results.
+   */
   readonly isPartial?: boolean
 }
 
@@ -38,7 +45,7 @@ export interface BlockContents {
   readonly commands: CommandHeader[]
 }
 
-/** Returns what a block asks for. */
+/** Decodes the session nonces and command headers in a block. */
 export function contentsOf({ bytes }: Proposal): BlockContents {
   const contents: BlockContents = { nonces: [], commands: [] }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -51,7 +58,9 @@ export function contentsOf({ bytes }: Proposal): BlockContents {
   return contents
 }
 
-/** Returns as much of an outcome as fits, and at least what became of one command. */
+/**
+ * Returns as much of an outcome as fits into a message, and at least the outcome of one command.
+ */
 function fitted(outcome: BlockOutcome, room: MessageLimits): BlockOutcome {
   if (fits(outcome, room)) return outcome
   const { session, applied, failed, expired } = outcome
@@ -78,7 +87,7 @@ class RelayedBlock {
   readonly #failed: [number: number, message: string][] = []
   readonly #expired: number[] = []
   #session: Index = 0
-  /** Entries without an outcome. */
+  /** The number of entries that have no outcome yet. */
   #open = 0
 
   constructor(proposal: Proposal, subscriber: Subscriber<BlockOutcome>) {
@@ -125,9 +134,9 @@ export class RelayedCommands {
   readonly #group: string
   readonly #limits: MessageLimits
   readonly #blocks = new Set<RelayedBlock>()
-  /** What waits for a session, by its nonce. */
+  /** The block that waits for each new session, keyed by nonce. */
   readonly #sessions = new Map<number, RelayedBlock>()
-  /** What waits for a command, by its session and number. */
+  /** The block that waits for each command, keyed by session and then by sequence number. */
   readonly #commands = new Map<Index, Map<number, RelayedBlock>>()
   #hasLeader = false
   /** Why the replica has ended. */
@@ -140,9 +149,10 @@ export class RelayedCommands {
   }
 
   /**
-   * Proposes a block while it is subscribed to, and emits its outcome once it is applied here.
-   *
-   * @param resultBytesMax bounds an encoded result: outcomes that surely fit are not measured
+   * Proposes a block for as long as there is a subscriber, and emits its outcome once this replica
+   * has applied it.
+   * @param resultBytesMax an upper bound on the size of an encoded result. An outcome that is sure
+   *   to fit is not measured
    */
   relay(
     proposal: Proposal,
@@ -166,7 +176,10 @@ export class RelayedCommands {
     )
   }
 
-  /** @param hasLeader whether there is a leader, which is another one than before */
+  /**
+   * Handles a change of leader by proposing all pending blocks again.
+   * @param hasLeader whether there is a leader now
+   */
   onLeader(hasLeader: boolean): void {
     this.#hasLeader = hasLeader
     if (hasLeader && this.#blocks.size > 0) {
@@ -194,7 +207,7 @@ export class RelayedCommands {
     for (const block of [...this.#blocks]) block.fail(error)
   }
 
-  /** Takes blocks again: a removed replica was added anew. */
+  /** Accepts blocks again, after a removed replica has been added back. */
   reopen(): void {
     this.#end = undefined
   }
@@ -209,7 +222,10 @@ export class RelayedCommands {
     }
   }
 
-  /** A later copy of the block may wait for the same commands: the latest one gets the outcome. */
+  /**
+   * Forgets a block. A retried copy of it may wait for the same commands, so remove only the
+   * entries that still point to this block.
+   */
   #remove(block: RelayedBlock): void {
     this.#blocks.delete(block)
     for (const nonce of block.nonces) {

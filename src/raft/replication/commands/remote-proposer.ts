@@ -7,17 +7,20 @@ import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { CommandHeader } from '../../consensus/log/command.ts'
 import type { Proposal } from '../../consensus/raft/raft-state.ts'
 
-/** What a node without a replica proposes with. */
+/** The dependencies of a proposer on a node without a replica. */
 export interface RemoteSetup extends Pick<
   ProposerSetup,
   'group' | 'maxPending' | 'scheduler' | 'random'
 > {
   readonly limits: MessageLimits | (() => MessageLimits)
-  /** Sends a block until a member answers. Its error is that of the block's commands. */
+  /**
+   * Sends a block, and retries until a member answers. If it errors, the block's commands fail with
+   * that error.
+   */
   readonly ask: (proposal: Proposal) => Observable<BlockOutcome>
 }
 
-/** The commands of a client. It has no timer: `ask` repeats what gets no answer. */
+/** Proposes the commands of a client. It needs no retry timer, because `ask` retries by itself. */
 export class RemoteProposer<Command, Result> extends Proposer<Command, Result> {
   readonly #requests = new Subscription()
 
@@ -35,11 +38,14 @@ export class RemoteProposer<Command, Result> extends Proposer<Command, Result> {
         }
       },
     })
-    // Without a leader, the member waits for one.
+    // Always send: if there is no leader, the member waits for one.
     this.proposals.onLeader(true)
   }
 
-  /** A member has not answered: commands may have been applied without a report. */
+  /**
+   * Records that a member has not answered, so commands may have been applied without a reported
+   * result.
+   */
   onMissed(): void {
     this.proposals.onMissed()
   }

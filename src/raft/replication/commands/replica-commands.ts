@@ -1,4 +1,4 @@
-/** The commands of a replica, from their proposal here or at a client to their result. */
+/** Handles the commands of a replica, both its own and relayed ones, from proposal to result. */
 import { type Applied, BORROWING_MACHINES } from '../state/state-machine.ts'
 import { Applier, detached } from '../state/applier.ts'
 import { COMMAND_BYTES_MAX, type MessageLimits, blockBudget } from '../members/message-budget.ts'
@@ -36,7 +36,7 @@ export class ReplicaCommands<State, Command, Result> {
   constructor(setup: CommandsSetup<State, Command, Result>) {
     const { pid, group, limits, machine } = setup
     const budget = blockBudget(limits, group)
-    // The commands of a group of one do not travel.
+    // In a group of one, commands are never sent, so the message limits do not restrict their size.
     const alone = { ...budget, commandBytes: COMMAND_BYTES_MAX }
     this.proposer = new Proposer({ ...setup, budget: () => (setup.isShared() ? budget : alone) })
     const { proposals } = this.proposer
@@ -62,12 +62,13 @@ export class ReplicaCommands<State, Command, Result> {
         this.relayed.onCommand(header, outcome)
       },
       onMissingFields: setup.onMissingFields,
-      // Only the library's own machines borrow.
+      // Check only applications' machines. The machines in `BORROWING_MACHINES` are the library's
+      // own.
       form: BORROWING_MACHINES.has(machine) ? undefined : new MachineForm(setup.onWrongForm),
     })
   }
 
-  /** Sends everything again that has no result. */
+  /** Resends all unanswered commands after a change of leader. */
   onLeader(hasLeader: boolean): void {
     this.proposer.proposals.onLeader(hasLeader)
     this.relayed.onLeader(hasLeader)

@@ -1,4 +1,4 @@
-/** The reads of a replica, from their subscription until the state may serve them. */
+/** Holds the reads of a replica until its state may serve them. */
 import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import { Observable } from 'rxjs'
 import type { ReadOptions } from '../replica.ts'
@@ -9,14 +9,17 @@ export interface Read {
   fail(error: ClusterError): void
 }
 
-/** The replica, as its reads see it. */
+/** What the reads need from their replica. */
 export interface ReadSource {
   /** Whether a local read can be served. */
   hasState(): boolean
   onLocalRead(): void
-  /** Returns why a read that has to wait would never end. */
+  /**
+   * Returns the error for a read that would otherwise wait forever, as when the replica is closed
+   * or removed.
+   */
   refusal(): ClusterError | undefined
-  /** Calls `serve` of the read once it is linearizable. */
+  /** Calls the read's `serve` once the read is linearizable. */
   confirm(read: Read, mayUseLease: boolean): void
 }
 
@@ -56,7 +59,7 @@ export class ReplicaReads {
     })
   }
 
-  /** Serves the local reads that wait, if there is a state by now. */
+  /** Serves the waiting local reads, if the state is now available. */
   serveLocal(): void {
     if (this.#local.size === 0 || !this.#source.hasState()) return
     for (const read of this.#local) {
@@ -65,7 +68,7 @@ export class ReplicaReads {
     }
   }
 
-  /** Ends all reads that wait. */
+  /** Fails all waiting reads. */
   fail(error: ClusterError): void {
     for (const read of [...this.#local, ...this.#confirming]) read.fail(error)
   }

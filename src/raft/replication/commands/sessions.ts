@@ -1,28 +1,28 @@
 /**
- * What the state machine remembers of its clients: every command takes effect once, however often
+ * The table of client sessions, which ensures that every command takes effect once, however often
  * it is in the log (thesis, section 6.3).
  */
 import type { CommandHeader } from '../../consensus/log/command.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
 
-/** The sessions that are remembered. More than there are processes that propose commands. */
+/** Maximum number of sessions. It should exceed the number of processes that propose commands. */
 const SESSIONS_MAX = 10_000
 
-/** A session as a snapshot has it. */
+/** A session as it is saved in a snapshot. */
 export interface SavedSession {
   readonly name: Index
   readonly settled: number
   readonly lastUsed: Index
-  /** The results by the numbers of their commands. */
+  /** The cached results, by the sequence numbers of their commands. */
   readonly results: readonly (readonly [number: number, result: unknown])[]
 }
 
 interface Session {
-  /** The client has the results of all commands below. */
+  /** The client has received the results of all commands below this number. */
   settled: number
-  /** The results of the commands from `settled` on that were applied. */
+  /** The cached results of applied commands, from number `settled` on. */
   readonly results: Map<number, unknown>
-  /** The entry that used the session last. */
+  /** The index of the last entry that used the session. */
   lastUsed: Index
 }
 
@@ -32,7 +32,7 @@ interface Session {
  * - `new`: apply it, and `settle` its result;
  * - `repeated`: it was applied, with this result;
  * - `outdated`: it was applied, and its client has the result;
- * - `expired`: its session is forgotten. It may have been applied.
+ * - `expired`: its session was evicted. The command may have been applied.
  */
 export type CommandState =
   | { readonly type: 'new' | 'outdated' | 'expired' }
@@ -47,18 +47,24 @@ export class Sessions {
   readonly #sessions = new Map<Index, Session>()
   readonly #max: number
 
-  /** @param max when more begin, that which was not used for the longest time ends */
+  /**
+   * @param max the maximum number of sessions. Beyond it, the least recently used session is
+   *   evicted
+   */
   constructor(max = SESSIONS_MAX) {
     this.#max = max
   }
 
-  /** Begins the session that the entry at `index` asks for. */
+  /** Opens the session that the entry at `index` requests. */
   begin(index: Index, name = index): void {
     if (this.#sessions.size >= this.#max) this.#endOldest()
     this.#sessions.set(name, { settled: 1, results: new Map(), lastUsed: index })
   }
 
-  /** Returns whether a command is new, and forgets the results that its client has. */
+  /**
+   * Classifies a command as new or as a duplicate, and drops the cached results that its client has
+   * confirmed.
+   */
   admit({ session: name, number, settled }: CommandHeader, index: Index): CommandState {
     const session = this.#sessions.get(name)
     if (session === undefined) return EXPIRED
@@ -69,19 +75,19 @@ export class Sessions {
     return { type: 'repeated', result: session.results.get(number) }
   }
 
-  /** Notes the result of a new command. */
+  /** Caches the result of a new command. */
   settle({ session, number }: CommandHeader, result: unknown): void {
     this.#sessions.get(session)?.results.set(number, result)
   }
 
-  /** Returns all sessions. What happens later does not change them. */
+  /** Returns a copy of all sessions, which later commands do not change. */
   save(): readonly SavedSession[] {
     return [...this.#sessions].map(([name, { settled, lastUsed, results }]) => {
       return { name, settled, lastUsed, results: [...results] }
     })
   }
 
-  /** Adds a session of a snapshot. */
+  /** Restores a session from a snapshot. */
   restore({ name, settled, lastUsed, results }: SavedSession): void {
     this.#sessions.set(name, { settled, lastUsed, results: new Map(results) })
   }
@@ -101,7 +107,8 @@ export class Sessions {
 
 function forgetBelow(session: Session, settled: number): void {
   const { results } = session
-  // A client may claim any number: the work is bounded by what is there.
+  // Loop over the smaller of the number range and the results, because a client may send any
+  // `settled` value.
   if (settled - session.settled <= results.size) {
     for (let number = session.settled; number < settled; number++) results.delete(number)
   } else {

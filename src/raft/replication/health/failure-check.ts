@@ -1,11 +1,14 @@
 /**
- * Notices a command for which `apply` throws at some replicas only, also without a `hash`.
+ * Detects a command for which `apply` throws on only some replicas, even if the machine has no
+ * `hash`.
  *
- * A replica names the entries at which it threw. One that has applied such an entry without an error
- * reports that, and replies. A group in which nothing throws sends nothing.
+ * A replica sends its peers a `threw` note with the entries at which `apply` threw. A peer that has
+ * applied such an entry without an error reports a mismatch, and replies. If nothing throws,
+ * nothing is sent.
  *
- * Both repeat their notes while they differ. The difference is over once a connected peer no longer
- * confirms it, because that peer has replayed its log with other code or has loaded a snapshot.
+ * Both replicas repeat their notes while they differ. The difference ends once a connected peer no
+ * longer confirms it, because that peer has replayed its log with other code or has loaded a
+ * snapshot.
  */
 import type { Index } from '../../consensus/raft/raft-log.ts'
 import type { NoteOf } from '../members/notes.ts'
@@ -13,14 +16,17 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { RunningReplica } from '../replica-driver.ts'
 import { replicasOf } from '../../consensus/raft/membership.ts'
 
-/** How many failures are remembered, and how many one note names. */
+/** How many failures are remembered, and how many one `threw` note lists. */
 const KEPT_MAX = 10_000
 const NOTE_MAX = 2_000
-/** In ticks: how often a difference is confirmed, and how long it holds without that. */
+/**
+ * How often a difference is confirmed, and after how long it expires without a confirmation, both
+ * in ticks.
+ */
 const CONFIRM_TICKS = 4
 const EXPIRY_TICKS = 16
 
-/** An entry for which `apply` threw at only one of this replica and a peer. */
+/** An entry for which `apply` threw on this replica or on a peer, but not on both. */
 interface Difference {
   readonly index: Index
   readonly threwHere: boolean
@@ -28,18 +34,21 @@ interface Difference {
   silentTicks: number
 }
 
-/** Gets a command that threw at one of this replica and `pid`; `message` if it was at this one. */
+/**
+ * Called when `apply` threw on either this replica or `pid`, but not on both. `message` is set if
+ * it threw here.
+ */
 export type FailureHandler = (pid: Pid, index: Index, message: string | undefined) => void
 
 /** The failed commands of one replica. */
 export class FailureCheck {
   readonly #replica: RunningReplica
   readonly #onDifference: FailureHandler
-  /** The messages by entry, ascending: all failures behind `#knownFrom`. */
+  /** The error messages of all failures after `#knownFrom`, by index in ascending order. */
   readonly #failures = new Map<Index, string>()
   #knownFrom: Index = 0
   #latest: Index = 0
-  /** The last failure that each peer was told of. */
+  /** The index of the last failure that was sent to each peer. */
   readonly #told = new Map<Pid, Index>()
   /** Failures of peers at entries that this replica has not applied yet. */
   readonly #pending = new Map<Pid, readonly Index[]>()
@@ -54,7 +63,9 @@ export class FailureCheck {
     return this.#differing.has(pid)
   }
 
-  /** The state of a peer has the same hash at an entry. */
+  /**
+   * Clears a difference, because the peer's state has the same hash at that entry or a later one.
+   */
   onMatch(pid: Pid, index: Index): void {
     if (index >= (this.#differing.get(pid)?.index ?? Infinity)) this.#differing.delete(pid)
   }
@@ -62,14 +73,18 @@ export class FailureCheck {
   onThrew(index: Index, message: string): void {
     this.#failures.set((this.#latest = index), message.slice(0, 200))
     if (this.#failures.size <= KEPT_MAX) return
-    // In one sweep: deleting the first key of a Map again and again is slow.
+    // Evict half of the failures at once, because repeatedly deleting the first key of a Map is
+    // slow.
     for (const oldest of this.#failures.keys()) {
       if (this.#failures.size <= KEPT_MAX / 2) break
       this.#failures.delete((this.#knownFrom = oldest))
     }
   }
 
-  /** Nothing is known of the commands in a snapshot. */
+  /**
+   * Forgets all failures after a snapshot was loaded, because it does not record which commands
+   * threw.
+   */
   onRestored(): void {
     this.#failures.clear()
     this.#differing.clear()

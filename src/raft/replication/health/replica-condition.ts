@@ -1,4 +1,4 @@
-/** What can be seen of a replica: its status, its report, its events and its warnings. */
+/** The observable condition of a replica: its status, its report, its events and its warnings. */
 import { type ReplicaReport, type ReplicaState, stateOf } from '../admin/report.ts'
 import { BehaviorSubject, Subject } from 'rxjs'
 import type { ClusterError } from '../../../common/model/cluster-error.ts'
@@ -36,19 +36,22 @@ export type ReportFigures = Omit<
   | 'freeBytes'
 > & { readonly leaderCommit: number }
 
-/** The replica that is described. */
+/** Access to the replica whose condition is reported. */
 export interface ConditionSource {
   readonly mailbox: GroupMailbox
   readonly group: string
   nowMs(): number
-  /** Returns undefined until the storage is open. */
+  /** Returns the Raft state, or undefined until the storage is open. */
   raft(): Raft | undefined
-  /** Returns undefined unless the replica runs. */
+  /** Returns the problem tracker, or undefined unless the replica is running. */
   problems(): ReplicaProblems | undefined
   figures(): ReportFigures
 }
 
-/** Announces changes to the node's log, and warns of events that need action and go unheard. */
+/**
+ * Writes changes to the node's log. If nobody subscribes to `events`, it also emits a warning for
+ * each event that needs action.
+ */
 export class ReplicaCondition {
   readonly status = new BehaviorSubject<ReplicaStatus>({
     role: 'follower',
@@ -66,7 +69,7 @@ export class ReplicaCondition {
   readonly #logEvents: Subject<ReplicaLogEvent>
   readonly #ignored = new Set<string>()
   readonly #warned = new Set<string>()
-  /** Why the replica has failed, and its status until then. */
+  /** Why the replica has failed, and its last status. */
   #failure: { readonly error: ClusterError; readonly status: ReplicaStatus } | undefined
   #announced: Partial<ReplicaReport> = { state: 'starting', voters: [] }
   #stateSinceMs: number
@@ -129,13 +132,16 @@ export class ReplicaCondition {
     this.status.next(status)
   }
 
-  /** The status errors later, once the calls that wait have their errors. */
+  /**
+   * Records a failure. The caller errors `status` later, after the pending calls have received
+   * their errors.
+   */
   setFailure(error: ClusterError): void {
     this.#failure = { error, status: { ...this.status.value, role: 'follower', leader: undefined } }
     this.announce()
   }
 
-  /** Tells the node's log what has changed since the last time. */
+  /** Logs the changes of leader, members and state since the last call. */
   announce(): void {
     const { state, leader, voters } = this.#announced
     if (this.#state !== state) this.#stateSinceMs = this.#source.nowMs()
@@ -150,13 +156,16 @@ export class ReplicaCondition {
     if (this.#state !== this.#announced.state) this.announce()
   }
 
-  /** @param text the rest of a sentence about the replica */
+  /**
+   * Logs a warning, and also emits it as a process warning.
+   * @param text a phrase that follows "the replica of GROUP"
+   */
   warn(text: string): void {
     this.log(text)
     this.#print(text)
   }
 
-  /** Tells only the node's log. */
+  /** Logs a warning without emitting a process warning. */
   log(text: string): void {
     this.#logEvents.next({ type: 'warning', group: this.#source.group, text })
   }
@@ -173,7 +182,10 @@ export class ReplicaCondition {
     this.warnOnce(`has a state that lacks some fields returned by initial() (${names}): ${advice}`)
   }
 
-  /** All replicas of a group have the same code, so one warning is enough for a process. */
+  /**
+   * Warns of a malformed state machine, once per process, because all replicas of a group run the
+   * same code.
+   */
   onWrongForm(text: string): void {
     const { mailbox, group } = this.#source
     const services = servicesBehind(mailbox)

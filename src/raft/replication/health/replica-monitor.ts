@@ -1,6 +1,6 @@
 /**
- * Looks after a running replica: its replication state, whether its state machine agrees with those
- * of the others, and long waits.
+ * Monitors a running replica: its replication state, whether its state machine agrees with the
+ * other replicas, and long waits.
  */
 import { FailureCheck } from './failure-check.ts'
 import { type ReplicationState, ReplicationStateTracker, TICK_MS } from './replication-state.ts'
@@ -17,21 +17,24 @@ import { messageOf } from '../../../common/base/thrown-text.ts'
 
 const WARN_MS = 5_000
 
-/** What a monitor looks at, and reports to. */
+/** The inputs and callbacks of a monitor. */
 export interface MonitorSetup {
-  /** Whether states are compared at present. */
+  /** Whether the replicas' states are currently being compared. */
   isCompared(): boolean
   hash(): number | undefined
-  /** Whether the machine has no `hash`. A difference of its states is then only reported. */
+  /** Whether the machine has no `hash`. A mismatch is then only reported, and not repaired. */
   readonly isImplicit?: boolean
   readonly mayRepair: boolean
   onRepair(): void
   peers(): Peers
   onReplicationState(replicationState: ReplicationState): void
   onEvent(event: ReplicaEvent): void
-  /** Takes the rest of a sentence about the replica. */
+  /**
+   * Logs a warning and emits it as a process warning. `text` is a phrase that follows "the
+   * replica".
+   */
   warn(text: string): void
-  /** As `warn`, without a process warning. */
+  /** Logs a warning without emitting a process warning. */
   log(text: string): void
 }
 
@@ -42,12 +45,12 @@ export class ReplicaMonitor {
   readonly failures: FailureCheck
   readonly repair: StateRepair
   readonly problems: ReplicaProblems
-  /** Its owner unsubscribes to stop it. */
+  /** The monitor's timer. The owner unsubscribes to stop the monitor. */
   readonly ticks: Subscription
   readonly #replica: RunningReplica
   readonly #setup: MonitorSetup
   #replicationState: ReplicationState = 'starting'
-  /** When nothing was in the way, and the warnings since. */
+  /** When the replica last had nothing to wait for, and the warnings that were emitted since. */
   #wellMs: number
   readonly #warned = new Set<string>()
   #hasHashThrown = false
@@ -134,7 +137,7 @@ export class ReplicaMonitor {
   #digest(): string | undefined {
     try {
       if (!this.#setup.isCompared()) return undefined
-      // As text, NaN equals itself.
+      // Convert the hash to a string, so that NaN equals itself.
       return this.#setup.isImplicit ? this.#setup.hash()?.toString() : String(this.#setup.hash())
     } catch (error) {
       if (!this.#hasHashThrown) this.#setup.warn(`cannot hash its state: ${messageOf(error)}`)

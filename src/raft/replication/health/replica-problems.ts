@@ -1,4 +1,4 @@
-/** The problems of a replica that hold now. Each ends by itself once its cause is gone. */
+/** Tracks the current problems of a replica. Each one clears by itself once its cause is gone. */
 import { replicasOf } from '../../consensus/raft/membership.ts'
 import { SLOW_SYNCS, ownSyncMs, slackMs } from '../../consensus/raft/pace.ts'
 import { voteResult } from '../../consensus/raft/quorum.ts'
@@ -8,48 +8,62 @@ import type { ReplicaState, ReplicaWarning } from '../admin/report.ts'
 import type { RunningReplica } from '../replica-driver.ts'
 import { type ReplicationState, TICK_MS } from './replication-state.ts'
 
-/** A commit may wait this long, or three election timeouts if that is longer. */
+/**
+ * Replication counts as stalled after this long without a commit, or after three election timeouts
+ * if that is longer.
+ */
 const STALL_MS = 5_000
-/** A commit may wait this long while a slow link is carrying entries. */
+/** The longer time that a commit may take while a slow link is still transferring entries. */
 export const SLOW_LINK_MS = 60_000
 const STALL_TICKS = STALL_MS / TICK_MS
-/** As long as the problem `blocked` outlasts any other delay of the event loop. */
+/**
+ * How long a sync that a blocked event loop has delayed stays in the report. It matches how long
+ * the problem `blocked` lasts after any other delay.
+ */
 const BLOCKED_MEMORY_MS = 10_000
 const MEASURE_TICKS = 4
 /** A disk with this much free space cannot fill up quickly, and is measured less often. */
 const ROOMY = { bytes: 10 * 2 ** 30, measureTicks: 20 } as const
-/** A disk is nearly full below this share of its size, unless that is more than this many bytes. */
+/**
+ * A disk is nearly full if its free space is below `share` of its size, and also below `bytesMax`.
+ */
 const SPARE = { share: 0.1, bytesMax: 2 ** 30 } as const
 
-/** What the problems are learned from, and reported to. */
+/** The inputs and callbacks of the problem tracker. */
 export interface ProblemsSetup {
   /** Returns whether the state of a replica is known to differ from this one's. */
   differs(pid: Pid): boolean
-  /** As `differs`, for a difference that is only reported. */
+  /**
+   * Returns whether a replica's state seems to differ. Such a difference is only reported, and does
+   * not make this replica `diverged`.
+   */
   seemsToDiffer?(pid: Pid): boolean
-  /** Takes the rest of a sentence about the replica. */
+  /** Logs a warning. `text` is a phrase that follows "the replica". */
   log(text: string): void
-  /** As `log`, with a process warning. */
+  /** Logs a warning, and also emits it as a process warning. */
   warn?(text: string): void
 }
 
-/** Watches one replica. */
+/** Tracks the problems of one replica. */
 export class ReplicaProblems {
-  /** Undefined if it is unknown. */
+  /** The free space of the disk; undefined if it is unknown. */
   freeBytes: number | undefined
   readonly #replica: RunningReplica
   readonly #setup: ProblemsSetup
   #commitIndex = 0
-  /** Ticks, not time: a process that was suspended has not been waiting. */
+  /**
+   * How long commits have been stalled. It counts ticks instead of time, so that the suspension of
+   * the process is not counted.
+   */
   #stalledTicks = 0
-  /** The oldest write that the disk has not finished, and for how many ticks it has been that. */
+  /** The oldest unfinished write, and for how many ticks it has been the oldest. */
   #write: { readonly number: number | undefined; ticks: number } = { number: undefined, ticks: 0 }
   #ticksToMeasure = 0
   #isNearlyFull = false
   #warnedLoss: string | undefined
-  /** Since when each warning holds. */
+  /** When each active warning began. */
   #warnedMs = new Map<ReplicaWarning['type'], number>()
-  /** The latest failure, and the snapshot that the replica had then. */
+  /** The latest snapshot failure, and the id of the snapshot that the replica had at that time. */
   #failedSnapshot: { readonly message: string; readonly id: number | undefined } | undefined
 
   constructor(replica: RunningReplica, setup: ProblemsSetup) {
@@ -57,20 +71,20 @@ export class ReplicaProblems {
     this.#setup = setup
   }
 
-  /** Only members count: a difference ends when its replica is removed. */
+  /** The members whose state differs from this replica's. A removed replica is no longer listed. */
   get differsFrom(): readonly Pid[] {
     const { differs, seemsToDiffer } = this.#setup
     const members = replicasOf(this.#replica.raft.log.membership)
     return members.filter((pid) => differs(pid) || seemsToDiffer?.(pid))
   }
 
-  /** Whether no majority can have the state of this replica. */
+  /** Whether so many voters have a different state that no majority can agree with this replica. */
   get isDiverged(): boolean {
     const { membership } = this.#replica.raft.log
     return voteResult(membership, (pid) => !this.#setup.differs(pid)) === 'lost'
   }
 
-  /** Whether it has a leader, and entries that are not being committed. */
+  /** Whether the replica has a leader, but its entries are not being committed. */
   get isStalled(): boolean {
     const { raft, link, scheduler } = this.#replica
     const { tuning, commitIndex } = raft
@@ -80,14 +94,17 @@ export class ReplicaProblems {
     return commitIndex === this.#commitIndex && this.#stalledTicks * TICK_MS >= limitMs
   }
 
-  /** How long the event loop has delayed a sync, if it has lately done so several times in a row. */
+  /**
+   * How long a blocked event loop delayed a recent sync. It is set only if several syncs in a row
+   * were delayed.
+   */
   get blockedMs(): number | undefined {
     const { raft, scheduler } = this.#replica
     const { ms = 0, atMs = -Infinity } = raft.pace.lastBlocked ?? {}
     return scheduler.now() < atMs + BLOCKED_MEMORY_MS ? Math.round(ms) : undefined
   }
 
-  /** Returns why the replica is in a state, as the rest of a sentence. */
+  /** Returns why the replica is in `state`, as a phrase that follows "the replica". */
   describe(state: ReplicaState): string | undefined {
     if (state === 'diverged') return this.#mismatch()
     if (state === 'disk-full')
@@ -146,7 +163,8 @@ export class ReplicaProblems {
   tick(replicationState: ReplicationState): void {
     const { raft, storage } = this.#replica
     const { commitIndex, log, role, leader } = raft
-    // A follower that is catching up has a state that says more.
+    // Do not count a follower that is catching up as stalled, because its replication state is more
+    // specific.
     const isLed = role === 'leader' || (leader !== undefined && replicationState === 'current')
     const isWaiting = isLed && log.last.index > commitIndex && commitIndex === this.#commitIndex
     this.#stalledTicks = isWaiting ? this.#stalledTicks + 1 : 0
@@ -155,12 +173,12 @@ export class ReplicaProblems {
     const loss = this.#loss()
     if (loss !== undefined && loss !== this.#warnedLoss) this.#setup.warn?.(loss)
     this.#warnedLoss = loss
-    // A full disk has a state of its own.
+    // Do not count a write on a full disk as stalled, because that is reported as `disk-full`.
     const number = raft.disk === 'ready' ? raft.writesInFlight.at(0)?.number : undefined
     if (number === undefined || number !== this.#write.number) this.#write = { number, ticks: 0 }
     else if (++this.#write.ticks === STALL_TICKS) this.#setup.log(this.#stall())
     if (this.#ticksToMeasure-- > 0) return
-    // One question at a time: a disk that hangs must not use up the threads of the process.
+    // Run one measurement at a time, so that a hung disk cannot exhaust the thread pool.
     this.#ticksToMeasure = Infinity
     storage.space?.((freeBytes, totalBytes) => this.#onMeasured(freeBytes, totalBytes))
   }

@@ -12,11 +12,13 @@ import { voteResult } from '../../consensus/raft/quorum.ts'
 import { replicasOf } from '../../consensus/raft/membership.ts'
 
 /**
+ * How well a replica keeps up with its group:
  * - `starting`: it has not caught up with a leader since it was opened;
  * - `cut-off`: it has not heard from a leader for a while;
  * - `behind`: it lacks entries that were committed a while ago, or is being repaired;
- * - `excluded`: the group does not count its disk;
- * - `foreign`: it has no leader, and the leader of another group of this name counts it as a member.
+ * - `excluded`: the group does not recognize its disk;
+ * - `foreign`: it has no leader, and the leader of a different group of the same name treats it as
+ *   a member.
  */
 export type ReplicationState =
   'current' | 'starting' | 'cut-off' | 'behind' | 'removed' | 'excluded' | 'foreign'
@@ -44,19 +46,22 @@ function pidsText(pids: readonly Pid[]): string {
 export class ReplicationStateTracker {
   readonly #replica: RunningReplica
   readonly #openedMs: number
-  /** The state with which the last run has closed, or else that of the snapshot. */
+  /** The index of the state at the last clean shutdown, or otherwise the index of the snapshot. */
   readonly #savedIndex: Index
-  /** After a crash: the last entry of the log, which the last run may have applied. */
+  /** After a crash, the last index of the log, which the previous run may have applied. */
   readonly #reachedIndex: Index
-  /** The highest commit index that a leader has named. */
+  /** The highest commit index that a leader has sent. */
   #leaderCommit: Index = 0
   /** The commit index at each of the last ticks, oldest first. */
   readonly #commits: Index[] = []
-  /** The commit index of the first leader that it has heard from. */
+  /**
+   * The commit index of the first leader that this replica has heard from. The replica is
+   * `starting` until it has applied this index.
+   */
   #startIndex: Index = Infinity
   #ledMs = -Infinity
   #greetedMs = -Infinity
-  /** When a leader said that this replica is no member. */
+  /** When a leader last reported that this replica is not a member. */
   #dismissedMs = -Infinity
   #wasMember = false
 
@@ -68,7 +73,10 @@ export class ReplicationStateTracker {
     this.#reachedIndex = replica.wasClosed ? 0 : Math.max(log.last.index, recovering?.index ?? 0)
   }
 
-  /** Whether local reads are served. After a crash they wait for a leader, if one is in sight. */
+  /**
+   * Whether local reads can be served. After a crash, they wait for a leader for as long as one is
+   * expected.
+   */
   get hasState(): boolean {
     const { raft, updater, scheduler, wasClosed } = this.#replica
     if (this.#savedIndex > 0) {
@@ -76,17 +84,17 @@ export class ReplicationStateTracker {
       return wasClosed || this.#hasCaughtUp || !this.#expectsLeader()
     }
     if (this.#hasCaughtUp) return true
-    // No member has said that the group exists: its state is the initial one.
+    // If no member has reported that the group exists, the initial state is the correct one.
     const isUnfounded = raft.status.awaited.length > 0 && raft.term === 0 && !raft.isExcluded
     return isUnfounded && scheduler.now() >= this.#openedMs + raft.tuning.electionTimeoutMs
   }
 
-  /** Whether the state may be older than one that this replica had before a crash. */
+  /** Whether the state may be older than the state that this replica had before a crash. */
   get mayBeStale(): boolean {
     return !this.#hasCaughtUp && this.#replica.updater.appliedIndex < this.#reachedIndex
   }
 
-  /** Whether the next start may serve local reads at once, from what is committed now. */
+  /** Whether the next start may serve local reads at once, from the current commit index. */
   get knowsCommit(): boolean {
     return this.#replica.wasClosed || (this.hasState && !this.mayBeStale)
   }
@@ -118,7 +126,8 @@ export class ReplicationStateTracker {
     this.#commits.push(Math.max(raft.commitIndex, this.#leaderCommit))
     if (this.#commits.length > 1 + GRACE_MS / TICK_MS) this.#commits.shift()
     if (!this.#isCutOff() || scheduler.now() < this.#greetedMs + GRACE_MS) return
-    // It may have been removed while it was away. The leader says so to whoever addresses it.
+    // Greet the voters, in case this replica was removed while it was away. The leader answers a
+    // non-member with a `removed` note.
     this.#greetedMs = scheduler.now()
     if (raft.log.last.index > 1) for (const pid of raft.log.membership.voters) link.greet(pid)
   }
@@ -126,7 +135,8 @@ export class ReplicationStateTracker {
   onMessage(from: Pid, message: RaftMessage): void {
     const { raft, link } = this.#replica
     if (message.type === 'append-request' && message.term >= raft.term) {
-      // A sender that is not accepted as the leader must leave no lasting mark.
+      // Keep the previous maximum only for the known leader, so that an unaccepted sender cannot
+      // raise it permanently.
       const known = from === raft.leader ? this.#leaderCommit : 0
       this.#leaderCommit = Math.max(known, message.commitIndex)
     }
@@ -142,7 +152,10 @@ export class ReplicationStateTracker {
     if (index >= raft.commitIndex) this.#dismissedMs = scheduler.now()
   }
 
-  /** Returns what the replica waits for, as the rest of a sentence; undefined if for nothing. */
+  /**
+   * Returns what the replica waits for, as a phrase that follows "the replica"; undefined if it is
+   * not waiting.
+   */
   waitReason(peers: Peers): string | undefined {
     const { pid, bootstrap, log, status, isExcluded, claim, foreigners } = this.#replica.raft
     if (this.#isForeign()) {
@@ -177,7 +190,8 @@ export class ReplicationStateTracker {
     }
     if (!this.#isCutOff()) return undefined
     if (bootstrap?.isFounded === true) {
-      // A founder is in the same state until the first election has ended.
+      // The advice is conditional, because a founding member is in this state too until the first
+      // election ends.
       return 'is waiting for the leader of its group: if it is not a member yet, call change({ add }) on one'
     }
     const calls = this.hasState ? 'writes and linearizable reads' : 'writes and all reads'
@@ -190,7 +204,7 @@ export class ReplicationStateTracker {
     return `has no leader${cause}: ${calls} wait until ${this.#missing(members)}${stale}`
   }
 
-  /** Returns what an election waits for. */
+  /** Describes what must happen before a leader can be elected. */
   #missing(members: readonly Pid[]): string {
     const { raft, link, scheduler } = this.#replica
     const { pid, log, pace, foreigners } = raft
@@ -208,7 +222,7 @@ export class ReplicationStateTracker {
     })
     const orBack = absent.length === 0 ? '' : `, or until the others (${pidsText(absent)}) are back`
     if (hindered.length > 0) return `a majority can vote${orBack} (${hindered.join('; ')})`
-    // In whole seconds, because each new text is a new warning.
+    // Round to whole seconds, because each different text causes a new warning.
     const seconds = (ms: number): string => `up to ${Math.ceil(ms / 1_000)} s`
     const syncMs = Math.max(ownSyncMs(raft, nowMs), peersMs(raft, 'syncMs', nowMs))
     const roundTripMs = peersMs(raft, 'roundTripMs', nowMs)
@@ -228,7 +242,10 @@ export class ReplicationStateTracker {
     return this.#replica.updater.appliedIndex >= this.#startIndex
   }
 
-  /** Returns whether it has a leader that can bring it up to date, or an election may still end. */
+  /**
+   * Returns whether the replica has a leader that can bring it up to date, or an election may still
+   * produce one.
+   */
   #expectsLeader(): boolean {
     const { raft, scheduler } = this.#replica
     const canFollow = !raft.isExcluded && raft.disk === 'ready'
@@ -258,11 +275,12 @@ export class ReplicationStateTracker {
     if (this.#dismissedMs > this.#contactMs && this.#isCutOff()) return true
     if (raft.bootstrap !== undefined || raft.role === 'leader') return false
     if (replicasOf(log.membership).includes(pid)) {
-      // An earlier member may have had the same pid.
+      // Compare the disk too, because an earlier member may have had the same pid.
       this.#wasMember ||= log.membership.identities.get(pid)?.replicaId === raft.identity.replicaId
       return false
     }
-    // A replica that joins passes through memberships that lack it.
+    // A joining replica replays memberships that lack it. So it counts as removed only if no leader
+    // has contacted it.
     if (!this.#wasMember) return this.#contactMs === -Infinity && this.#isCutOff()
     return updater.appliedIndex >= log.membershipIndex || this.#isCutOff()
   }

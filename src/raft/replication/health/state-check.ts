@@ -1,8 +1,9 @@
 /**
- * Compares the states of the replicas, without an entry in the log.
+ * Compares the states of the replicas without writing to the log.
  *
- * The leader names its last entry before it sends a later one, so no replica has applied more when
- * the note arrives. Each one takes a digest when it reaches that entry, and sends it to all others.
+ * The leader sends a `check` note with its last index before it sends any later entry, so no
+ * replica has applied more when the note arrives. Each replica computes a digest when it reaches
+ * that index, and sends it to all the others.
  */
 import type { Index } from '../../consensus/raft/raft-log.ts'
 import type { NoteOf } from '../members/notes.ts'
@@ -12,32 +13,36 @@ import { replicasOf } from '../../consensus/raft/membership.ts'
 import { voteResult } from '../../consensus/raft/quorum.ts'
 
 const CHECK_MS = 2_000
-/** A slow hash is taken less often: for at most this share of the time. */
+/** Maximum fraction of the time that is spent on hashing. A slow hash is computed less often. */
 const TIME_SHARE = 0.02
 const ROUNDS_MAX = 8
 /**
- * Added to the id of a round by replicas whose machine has no `hash`. While a `hash` is rolled out,
- * no member of any release then compares the two kinds of digests. The ids of leaders are lower.
+ * An offset that replicas without a `hash` add to the id of a round. During the rollout of a
+ * `hash`, members of every release therefore keep the two kinds of digests apart. Leaders' ids are
+ * below this offset.
  */
 const WITHOUT_HASH = 2 ** 52
 
-/** Takes digests, and learns how they compare. */
+/** Computes digests, and receives the results of the comparisons. */
 export interface CheckHandler {
-  /** Whether the digest is that of `stateDigest`. */
+  /** Whether the digest comes from `stateDigest`, because the machine has no `hash`. */
   readonly isImplicit?: boolean
-  /** Returns the digest of the present state; undefined if it is not to be compared. */
+  /** Returns the digest of the current state; undefined if the state is not to be compared. */
   digest(): string | undefined
   /** The state of `pid` has begun to differ from that of this replica. */
   onMismatch(pid: Pid, index: Index): void
   onMatch(pid: Pid, index: Index): void
-  /** A majority agrees on another state. */
+  /** A majority agrees on a state that differs from this replica's. */
   onOutvoted(majority: readonly Pid[]): void
 }
 
 interface Round {
   readonly index: Index
   readonly digests: Map<Pid, string>
-  /** Only the leader's note sets it. If late digests did, they would beget each other without end. */
+  /**
+   * Whether this replica still has to compute its digest. Only the leader's `check` sets this, or
+   * late digests would trigger each other forever.
+   */
   isDue: boolean
 }
 
@@ -61,7 +66,7 @@ export class StateCheck {
     return this.#differing.has(pid)
   }
 
-  /** As the leader, begins a round if one is due. */
+  /** On the leader, starts a round of comparisons if one is due. */
   tick(): void {
     const { raft, link, scheduler } = this.#replica
     if (raft.followers.size === 0 || scheduler.now() < this.#dueMs) return
@@ -84,21 +89,23 @@ export class StateCheck {
     if (this.#rounds.size > ROUNDS_MAX) this.#rounds.delete(oldest)
     if (note.type === 'digest') {
       this.#heard.add(from)
-      // That replica has got a `hash`, so no later comparison could end the difference.
+      // The peer's machine now has a `hash` and ours has none, so no later comparison could clear
+      // the difference.
       if (this.#handler.isImplicit && id < WITHOUT_HASH) this.#differing.delete(from)
       round.digests.set(from, note.digest)
       return this.#compare(round)
     }
     round.isDue = true
     if (from !== raft.pid) {
-      // Followers exchange no packets otherwise, and notes go to known peers only.
+      // Greet the other followers, because notes go only to peers that have sent a packet, and
+      // followers otherwise exchange none.
       for (const pid of members) if (pid !== from && !this.#heard.has(pid)) link.greet(pid)
       this.#heard.clear()
     }
     this.onAdvanced()
   }
 
-  /** Takes the digests that are due at the applied entry. */
+  /** Computes and sends the digests that are due at the applied index. */
   onAdvanced(): void {
     const { raft, link, updater, scheduler } = this.#replica
     for (const [id, round] of this.#rounds) {
@@ -108,7 +115,7 @@ export class StateCheck {
       const startMs = scheduler.now()
       const digest = this.#handler.digest()
       this.#dueMs = Math.max(this.#dueMs, startMs + (scheduler.now() - startMs) / TIME_SHARE)
-      // A state that has outgrown its limit is not known to differ any more.
+      // Clear the differences if the state has become too large to compare.
       if (digest === undefined && this.#handler.isImplicit) this.#differing.clear()
       if (digest === undefined) continue
       digests.set(raft.pid, digest)
@@ -119,7 +126,7 @@ export class StateCheck {
     }
   }
 
-  /** The digests so far are those of a state that is gone. */
+  /** Discards this replica's digests after a snapshot has replaced its state. */
   onRestored(): void {
     for (const { digests } of this.#rounds.values()) digests.delete(this.#replica.raft.pid)
   }

@@ -1,4 +1,4 @@
-/** The changes of the members that this node has asked for, until they are done or refused. */
+/** Tracks the membership changes that this node has requested, until they are done or refused. */
 import type {
   ChangeAnswer,
   ChangeOutcome,
@@ -9,7 +9,7 @@ import { Observable, type SchedulerLike, Subscription, timer } from 'rxjs'
 import type { GroupMembers } from '../replica.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** Gets the voters of the group once it has the change, or an error. */
+/** Called with the new voters once the change is done, or with an error. */
 type ChangeDone = (outcome: readonly Pid[] | ClusterError) => void
 
 interface PendingChange {
@@ -33,7 +33,7 @@ const REASONS: Readonly<Record<Refusal, readonly [ErrorCode, string]>> = {
   ],
 }
 
-/** Asks for changes again until they are answered: a leader may have lost them. */
+/** Retries change requests until they are answered, because a leader may lose them. */
 export class ChangeRequests {
   readonly #ask: (id: number, change: MembershipChange) => void
   readonly #scheduler: SchedulerLike
@@ -41,7 +41,7 @@ export class ChangeRequests {
   readonly #pending = new Map<number, PendingChange>()
   #lastId: number
 
-  /** @param firstId a random number: refusals of a former process may still come */
+  /** @param firstId a random number, because answers to a previous process may still arrive */
   constructor(
     ask: (id: number, change: MembershipChange) => void,
     scheduler: SchedulerLike,
@@ -54,7 +54,10 @@ export class ChangeRequests {
     this.#lastId = firstId
   }
 
-  /** Asks for a change while it is subscribed to. A change that has begun goes on. */
+  /**
+   * Requests a change for as long as there is a subscriber. Unsubscribing does not stop a change
+   * that has begun.
+   */
   request(change: MembershipChange): Observable<GroupMembers> {
     return new Observable((subscriber) =>
       this.#start(change, (outcome) => {
@@ -90,7 +93,10 @@ export class ChangeRequests {
     pending.done(new ClusterError(code, foreign ? foreignReason(foreign) : message))
   }
 
-  /** This replica was removed and will get no answer. The change that removed it is done. */
+  /**
+   * Ends all requests, because this replica was removed and will get no answers. A request that the
+   * new membership satisfies succeeds.
+   */
   onRemoved(voters: readonly Pid[], error: ClusterError): void {
     for (const [id, { change }] of this.#pending) {
       const { add, remove } = change

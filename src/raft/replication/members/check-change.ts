@@ -1,4 +1,4 @@
-/** Checks a change of the members before any of it reaches the log. */
+/** Validates a membership change before any of it reaches the log. */
 import { A_PID, AN_OBJECT, A_STRING, type Rule } from '../../../common/model/check-arguments.ts'
 import { MEMBERS_MAX, TEXT_MAX } from '../../consensus/raft/packet.ts'
 import { type Membership, replicasOf } from '../../consensus/raft/membership.ts'
@@ -10,7 +10,10 @@ import { describeValue } from '../../../common/base/describe-value.ts'
 import { endpointError } from '../../../common/model/endpoint.ts'
 import { publicKeyProblems } from '../../../common/keys/peer-keys.ts'
 
-/** The log separates the endpoint from the keys by line breaks. */
+/**
+ * The rule for an endpoint. It forbids control characters, because the log separates the endpoint
+ * from the keys with line breaks.
+ */
 const AN_ENDPOINT: Rule = {
   expected: `an endpoint of up to ${TEXT_MAX} printable characters`,
   accepts: (value) =>
@@ -21,7 +24,7 @@ const AN_ENDPOINT: Rule = {
 const A_PEER: Rule = { ...AN_OBJECT, expected: '{ pid, endpoint }' }
 
 /**
- * Returns a copy of a change whose values have the right types. That needs no leader.
+ * Validates the types in a change, and returns a copy of it. This step needs no leader.
  *
  * @throws ClusterError `CHANGE_INVALID` with every problem
  */
@@ -53,9 +56,9 @@ export function readChange({ add = [], remove = [], replace = [] }: MemberChange
 }
 
 /**
- * Returns a change as the leader gets it.
+ * Validates a change against the membership, and returns it in the form that is sent to the leader.
  *
- * @param peers those of the node: no new replica may have the key of another one
+ * @param peers the node's peers, whose public keys a new replica must not reuse
  * @throws ClusterError `CHANGE_INVALID` with every problem
  */
 export function checkChange(
@@ -112,7 +115,10 @@ function keysOf(publicKey: Peer['publicKey']): readonly string[] {
   return publicKey === undefined ? [] : [publicKey].flat()
 }
 
-/** An `undefined` key would make two equal changes differ after their way through a message. */
+/**
+ * Copies a peer, omitting an undefined `publicKey`. Otherwise two equal changes could compare as
+ * different after one was sent in a message.
+ */
 function plainPeer({ pid, endpoint, publicKey }: Peer): Peer {
   if (publicKey === undefined) return { pid, endpoint }
   return { pid, endpoint, publicKey: typeof publicKey === 'string' ? publicKey : [...publicKey] }

@@ -1,12 +1,14 @@
 /**
- * Carries the packets and notes of one replica, within the message limits of both ends.
+ * Carries a replica's packets (Raft messages) and notes (other messages), within the message limits
+ * of both ends.
  *
  *     { raft, identity, message, version, origin, limits?, pace? }    a packet
  *     { raft, note }                                                  see `notes.ts`
  *     { raft, piece: [id, offset, size, bytes] }                      part of the encoded form of either
  *
- * Blocks are sized to fit. Pieces are for a slow link, for a peer with lower limits, and for a log
- * that was written under higher ones. A peer whose packets lack `version` understands packets only.
+ * Blocks of entries are normally sized to fit into one message. A message is split into pieces for
+ * a slow link, for a peer with lower limits, or if the log was written under higher limits. A peer
+ * whose packets lack `version` understands packets only.
  */
 import type { SchedulerLike } from 'rxjs'
 import { isBytes } from '../../../common/base/built-ins.ts'
@@ -40,7 +42,7 @@ import { messagePack } from '../../../common/codec/message-pack.ts'
 import { recordOf } from '../../consensus/raft/identity.ts'
 import { unmarked } from '../../../common/runtime/awaited-calls.ts'
 
-/** A message that has arrived whole. */
+/** A complete received message. */
 export type Arrival =
   | {
       readonly type: 'packet'
@@ -52,7 +54,7 @@ export type Arrival =
   | { readonly type: 'note'; readonly note: Note }
   | { readonly type: 'invalid' }
 
-/** A message of which some pieces have arrived. */
+/** A message that is being reassembled from its pieces. */
 interface Assembly {
   readonly id: number
   readonly bytes: Uint8Array
@@ -62,36 +64,41 @@ interface Assembly {
 
 const INVALID = { type: 'invalid' } as const
 const PIECE_FRAME_BYTES = 48
-/** More than the largest packet. */
+/** Maximum size of a reassembled message. It exceeds the largest packet. */
 const ASSEMBLY_BYTES_MAX = 4 * 1024 * 1024
 const FIXED_PIECE_BYTES = 16 * 1024
 const WINDOW_BYTES_MAX = 8 * 1024 * 1024
 const codec = messagePack()
 
-/** What a link runs on, and reports to. */
+/** The dependencies and callbacks of a `GroupLink`. */
 export interface LinkSetup {
   readonly mailbox: Pick<Mailbox, 'outbox' | 'links'>
   readonly group: string
   readonly limits: MessageLimits
   readonly scheduler: SchedulerLike
-  /** A part of a long message has crossed the link to or from a peer. */
+  /** Called when a piece of a long message has crossed the link to or from a peer. */
   onHeard(pid: Pid): void
 }
 
-/** The traffic of one replica. */
+/** Sends and receives the messages of one replica. */
 export class GroupLink {
-  /** When a part of a long message last crossed a link. */
+  /** When a piece of a long message last crossed a link. */
   movedMs = -Infinity
   readonly #setup: LinkSetup
   readonly #mailbox: Pick<Mailbox, 'outbox' | 'links'>
   readonly #group: string
   readonly #raft: Raft
   readonly #limits: MessageLimits
-  /** Every packet names limits that are below the defaults. */
+  /**
+   * This node's message limits, if they are below the defaults. They are then included in every
+   * packet.
+   */
   readonly #lowLimits: readonly [bytes: number, values: number] | undefined
-  /** The limits towards each peer that understands notes and pieces. */
+  /** The message limits for each peer that understands notes and pieces. */
   readonly #peers = new Map<Pid, MessageLimits>()
-  /** The peers whose packets have an origin. They know the note `threw`. */
+  /**
+   * The peers whose packets include an `origin`. Their release also understands the note `threw`.
+   */
   readonly #withOrigin = new Set<Pid>()
   readonly #assemblies = new Map<Pid, Assembly>()
   readonly #lanes = new Map<Pid, PacedLane>()
@@ -110,7 +117,7 @@ export class GroupLink {
     this.#lastId = recordOf(raft.identity).incarnation
   }
 
-  /** Returns a number that this replica has not used, also before a restart. */
+  /** Returns an id that this replica has never used, not even before a restart. */
   newId(): number {
     return ++this.#lastId
   }
@@ -136,7 +143,9 @@ export class GroupLink {
     else this.#sendMeasured(to, parcel, limits)
   }
 
-  /** Runs `work` once nothing waits for the link to a peer, unless a later call replaces it. */
+  /**
+   * Runs `work` once the send queue for a peer is empty. A later call replaces the pending `work`.
+   */
   whenFree(to: Pid, work: (windowBytes: number) => void): void {
     const lane = this.#lanes.get(to)
     if (lane === undefined) work(Infinity)
@@ -147,7 +156,7 @@ export class GroupLink {
     for (const lane of this.#lanes.values()) lane.close()
   }
 
-  /** Sends a note, if the peer has shown that it understands it. Returns whether it was sent. */
+  /** Sends a note if the peer's release is known to understand it. Returns whether it was sent. */
   note(to: Pid, note: Note): boolean {
     const limits = this.#peers.get(to)
     if (limits === undefined || this.#raft.foreigners.has(to)) return false
@@ -161,13 +170,16 @@ export class GroupLink {
     return this.#mailbox.links.value.get(pid)?.state === 'up'
   }
 
-  /** Sends a packet that says who this replica is, and changes nothing. */
+  /** Sends a packet that only identifies this replica, and has no effect on Raft. */
   greet(to: Pid): void {
     if (!this.#mailbox.links.value.has(to)) return
     this.send(to, { type: 'introduction', hasLog: true, members: [], replicaId: 0 })
   }
 
-  /** The peer may come back with another release, or other limits. */
+  /**
+   * Forgets what is known about a peer, because it may come back with a different release or
+   * different limits.
+   */
   forget(pid: Pid): void {
     this.#peers.delete(pid)
     this.#assemblies.delete(pid)
@@ -175,7 +187,10 @@ export class GroupLink {
     this.#lanes.delete(pid)
   }
 
-  /** Returns what a message is; undefined if it is not for this group, or pieces are missing. */
+  /**
+   * Decodes a received message. Returns undefined if it is for another group, or is not complete
+   * yet.
+   */
   receive(from: Pid, msg: unknown): Arrival | undefined {
     if (!isPacketOf(this.#group, msg)) return undefined
     const { piece } = msg
@@ -214,7 +229,7 @@ export class GroupLink {
       this.#assemblies.set(from, { id, bytes: new Uint8Array(size), sinceMs: nowMs, end: 0 })
     }
     const whole = this.#assemblies.get(from)
-    // A piece was lost, and the message with it.
+    // Drop the message if an earlier piece was lost.
     if (whole?.id !== id || whole.end !== offset || whole.bytes.length !== size) return undefined
     whole.bytes.set(bytes, offset)
     whole.end += bytes.length
@@ -230,7 +245,10 @@ export class GroupLink {
     }
   }
 
-  /** Spares the frequent messages a second encoding. */
+  /**
+   * Returns whether a message is sure to fit, by a cheap estimate that saves encoding frequent
+   * messages twice.
+   */
   #surelyFits(message: RaftMessage, limits: MessageLimits): boolean {
     if ('change' in message || 'voters' in message || 'members' in message) return false
     const numbers = this.#raft.identity.incarnations.length + this.#raft.origin.length
@@ -247,11 +265,14 @@ export class GroupLink {
   #sendMeasured(to: Pid, parcel: Parcel, limits: MessageLimits): void {
     const nextPiece = fits(parcel.msg, limits) ? undefined : this.#split(parcel.msg, limits)
     if (nextPiece === undefined) return this.#enqueue(to, parcel, false)
-    // The lane cannot cut a piece once more.
+    // Use small pieces, because the `PacedLane` cannot split a piece again.
     for (let piece; (piece = nextPiece(FIXED_PIECE_BYTES));) this.#enqueue(to, piece, false)
   }
 
-  /** Returns undefined if not even a piece fits: the dead letter then says why. */
+  /**
+   * Returns a function that cuts a message into pieces. Returns undefined if not even a piece fits;
+   * the message then becomes a dead letter that explains why.
+   */
   #split(
     msg: Fields,
     limits: MessageLimits,
@@ -273,14 +294,18 @@ export class GroupLink {
   }
 
   #enqueue(pid: Pid, parcel: Parcel, isHeartbeat: boolean, nowMs?: number): void {
-    // The queue of a peer that is down would fill with what is outdated once it is back.
+    // Drop messages to a peer that is down. They would fill its queue, and be stale when it
+    // returns.
     if (this.#mailbox.links.value.get(pid)?.state === 'down') return
     const lane = this.#lanes.get(pid) ?? this.#openLane(pid)
     if (lane !== undefined) return lane.send(parcel, isHeartbeat, nowMs)
     this.#mailbox.outbox.next({ pid, msg: parcel.msg, ttlMs: this.#raft.tuning.electionTimeoutMs })
   }
 
-  /** Returns undefined for a hand-made mailbox, whose traffic must pass its own outbox. */
+  /**
+   * Opens the paced send queue for a peer. Returns undefined for a mailbox without node services,
+   * whose traffic must go through its own outbox.
+   */
   #openLane(pid: Pid): PacedLane | undefined {
     const services = servicesOf(this.#mailbox)
     if (services === undefined) return undefined
@@ -294,7 +319,8 @@ export class GroupLink {
       post: (msg, done) => {
         const envelope = { pid, msg, ttlMs: electionTimeoutMs }
         if (done === undefined) return mailbox.outbox.next(envelope)
-        // The delivery ends with the node at the latest. Unsubscribing would cancel the envelope.
+        // Never unsubscribe, because that would cancel the envelope. The delivery ends when the
+        // node closes, at the latest.
         unmarked(mailbox.deliver(envelope)).subscribe({
           complete: () => done(true),
           error: () => done(false),
@@ -323,7 +349,7 @@ function dataBytesOf(message: RaftMessage): number {
   return sum
 }
 
-/** A release that knows nothing of `pace` sends none, and ignores it. */
+/** Decodes a packet's `pace` field. Older releases neither send nor read it. */
 function paceOf(said: unknown, roundTripMs: number): PeerPace {
   const [syncMs, hindrance]: readonly unknown[] = Array.isArray(said) ? said : []
   return {

@@ -1,4 +1,4 @@
-/** Moves the leadership, and waits for the new leader. */
+/** Transfers the leadership, and waits for the new leader. */
 import {
   type Observable,
   type SchedulerLike,
@@ -15,7 +15,7 @@ import type { ReplicaStatus } from '../../consensus/raft/status.ts'
 
 /** The replica that asks for a transfer. */
 export interface HandOverSetup {
-  /** Errors when the replica ends. */
+  /** The replica's status, which errors when the replica ends. */
   readonly status: Observable<ReplicaStatus>
   readonly ask: () => void
   readonly waitMs: number

@@ -1,4 +1,4 @@
-/** The peers of a node, together with the members whose addresses only the log has. */
+/** Combines the peers of a node with the group members whose addresses are only in the log. */
 import type { Peer, Peers } from '../../../common/model/peer.ts'
 import { BehaviorSubject, type SchedulerLike, type Subscription, timer } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -8,8 +8,9 @@ import { loggedMembers } from '../../../common/ports/peer-maps.ts'
 import type { Raft } from '../../consensus/raft/raft-state.ts'
 
 /**
- * A removed member stays a peer for this long plus two election timeouts. If its removal has not
- * reached it, it misses the leader after 2 s and asks the voters, and asks again 2 s later.
+ * A removed member stays a peer for this long plus two election timeouts, so that it can learn of
+ * its removal. It notices the missing leader after 2 s and asks the voters, and asks again 2 s
+ * later.
  */
 const FAREWELL_MS = 4_000
 
@@ -19,21 +20,29 @@ export interface MemberPeersParts {
   readonly scheduler: SchedulerLike
   /** Owns the timers. */
   readonly subscriptions: Subscription
-  /** @param text the rest of a sentence about the replica */
+  /** @param text a phrase that follows "the replica" */
   warnOnce(text: string): void
 }
 
-/** Merges both. What the node has from its config or from discovery takes precedence. */
+/**
+ * Merges the node's peers with the members in the log. Addresses from the config or from discovery
+ * take precedence.
+ */
 export class MemberPeers {
   readonly merged: BehaviorSubject<Peers>
   readonly #parts: MemberPeersParts
-  /** The addresses that came from the log. The log may replace those. */
+  /** The addresses that came from the log, which the log may therefore replace. */
   readonly #supplied = new Map<Pid, string>()
-  /** The timers of the members that have left the group, and may not know that yet. */
+  /**
+   * The timers that keep removed members as peers for a while, because they may not know of their
+   * removal yet.
+   */
   readonly #farewells = new Map<Pid, Subscription>()
-  /** The logged members, and those with a farewell. Undefined until the storage is open. */
+  /**
+   * The members in the log, plus the recently removed ones. Undefined until the storage is open.
+   */
   #members: Map<Pid, Peer> | undefined
-  /** The members in the latest entry of the log. Undefined until the storage is open. */
+  /** The members in the latest membership entry. Undefined until the storage is open. */
   #logged: Peers | undefined
   #known: Peers
   #emitted = ''
@@ -62,7 +71,7 @@ export class MemberPeers {
       peers.set(pid, peer)
       this.#supplied.set(pid, textOf(peer))
     }
-    // The node has lost a member that the operator has not removed.
+    // Emit again if the node's new peers lack a member that the operator has not removed.
     const isLost = hasNodeChanged && peers.size > known.size
     const text = JSON.stringify([
       [...peers],
@@ -86,8 +95,9 @@ export class MemberPeers {
   #follow(raft: Raft): void {
     this.#noteEntries(raft.log.membership.addresses)
     const members = (this.#members ??= new Map())
-    // The latest membership counts before it is committed: committing it may need its members.
-    // The committed one only keeps members, because a restart replays those that have long left.
+    // Add members from the latest membership even if it is uncommitted, because committing it may
+    // need them. The committed membership only keeps members and adds none, because a restart
+    // replays members that left long ago.
     for (const [pid, peer] of raft.log.membership.addresses)
       if (pid !== raft.pid) members.set(pid, peer)
     for (const pid of members.keys()) {
@@ -98,7 +108,10 @@ export class MemberPeers {
     }
   }
 
-  /** A member with another address counts too: a snapshot may bring its removal and its return at once. */
+  /**
+   * Reports newly added members to the node's peers. A changed address counts as an addition,
+   * because one snapshot may include both a member's removal and its return.
+   */
   #noteEntries(logged: Peers): void {
     const before = this.#logged ?? logged
     this.#logged = logged
@@ -114,7 +127,8 @@ export class MemberPeers {
     const ms = FAREWELL_MS + 2 * raft.tuning.electionTimeoutMs
     const farewell = timer(ms, scheduler).subscribe(() => {
       this.#farewells.delete(pid)
-      // A leader that is still sending it the log begins another farewell.
+      // Keep the member while this leader is still replicating to it. `update` then starts a new
+      // timer.
       if (raft.role !== 'leader' || !raft.followers.has(pid)) this.#members?.delete(pid)
       this.update(raft)
     })

@@ -8,30 +8,36 @@ import { servicesOf } from '../../../common/ports/node-services.ts'
 /** The limits of one message. */
 export type MessageLimits = Pick<Limits, 'maxMessageBytes' | 'maxMessageValues'>
 
-/** The sizes of proposals. */
+/** The size limits of proposals. */
 export interface BlockBudget {
-  /** One command with its header. */
+  /** Maximum size of one command, including its header. */
   readonly commandBytes: number
-  /** A block of several commands. */
+  /** Maximum size of a block with several commands. */
   readonly blockBytes: number
-  /** The commands of a block: their results come back in one message. */
+  /** Maximum number of commands per block, so that their results fit into one message. */
   readonly blockCommands: number
 }
 
-/** A larger command would delay the heartbeats behind it. It has room for 1 MiB and a key. */
+/**
+ * Maximum size of a command: enough for a value of 1 MiB and its key. A larger command would delay
+ * the heartbeats behind it.
+ */
 export const COMMAND_BYTES_MAX = 1024 * 1024 + 8 * 1024
-/** What a message needs around its data, apart from the name of the group. */
+/** The overhead of a message in bytes, apart from the name of the group. */
 export const FRAME_BYTES = 512
-/** The same in keys and values. */
+/** The overhead of a message in encoded keys and values. */
 export const FRAME_VALUES = 64
-/** What a block needs in an append request, beside its entries. */
+/** The overhead of each block in an append request. */
 export const BLOCK_FRAME = { bytes: 32, values: 5 } as const
-/** Under the smallest limits, packets travel in pieces. */
+/** The minimum room for data in a message. If the limits leave less, packets are sent in pieces. */
 const ROOM_BYTES_MIN = 256
-/** The values of a typical result in the outcome of a block. */
+/** The number of encoded values in a typical command result. */
 const RESULT_VALUES = 16
 
-/** Returns the limits of a mailbox's node; the defaults for a hand-made mailbox. */
+/**
+ * Returns the message limits of a mailbox's node, or the defaults for a mailbox without node
+ * services.
+ */
 export function messageLimitsOf(mailbox: object): MessageLimits {
   return servicesOf(mailbox)?.limits ?? DEFAULT_LIMITS
 }
@@ -44,7 +50,7 @@ export function lowerLimits(a: MessageLimits, b: MessageLimits = a): MessageLimi
   }
 }
 
-/** Returns what the limits leave for the data of a group. */
+/** Returns the room that the limits leave for data, after the overhead of a group's message. */
 export function roomOf(limits: MessageLimits, group: string): MessageLimits {
   const bytes = limits.maxMessageBytes - FRAME_BYTES - 3 * group.length
   return {
@@ -53,7 +59,7 @@ export function roomOf(limits: MessageLimits, group: string): MessageLimits {
   }
 }
 
-/** Returns the sizes of proposals that travel under these limits. */
+/** Returns the size limits of proposals under these message limits. */
 export function blockBudget(limits: MessageLimits, group: string): BlockBudget {
   const { maxMessageBytes, maxMessageValues } = roomOf(limits, group)
   return {
@@ -77,5 +83,5 @@ export function fits(value: unknown, limits: MessageLimits): boolean {
   }
 }
 
-/** The codec of the last call: a new one would allocate a buffer. */
+/** The codec of the last `fits` call. It is reused because a new codec would allocate a buffer. */
 let measuring = { values: DEFAULT_LIMITS.maxMessageValues, codec: messagePack() }

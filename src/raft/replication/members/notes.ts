@@ -1,18 +1,24 @@
-/** Messages between replicas that are no part of Raft. Losing one only delays something. */
+/** Notes: messages between replicas that are not part of Raft. A lost note only causes a delay. */
 import { isBytes } from '../../../common/base/built-ins.ts'
 import { isCount, isObject } from '../../../common/base/fields.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
 
-/** A message beside the algorithm. */
+/** A message between replicas that is not part of Raft. */
 export type Note =
-  /** From the leader: the receiver is no member as of this committed entry. */
+  /** From the leader: the receiver is not a member as of this committed entry. */
   | { readonly type: 'removed'; readonly index: Index }
   /** From the leader: asks for the digest of the state at this entry. */
   | { readonly type: 'check'; readonly id: number; readonly index: Index }
   | { readonly type: 'digest'; readonly id: number; readonly index: Index; readonly digest: string }
-  /** `apply` threw for the commands at these entries. A reply names those where it did not. */
+  /**
+   * `apply` threw for the commands at these entries. A reply lists an entry for which it did not
+   * throw on the replier.
+   */
   | { readonly type: 'threw'; readonly indexes: readonly Index[]; readonly isReply: boolean }
-  /** Asks for bytes of the snapshot `id`, or else the start of one that has the entry `index`. */
+  /**
+   * Requests bytes of the snapshot `id`. If that snapshot is gone, requests the start of one that
+   * includes the entry `index`.
+   */
   | { readonly type: 'fetch'; readonly id: number; readonly index: Index; readonly offset: number }
   /** The snapshot that was asked for is being written. */
   | { readonly type: 'wait' }

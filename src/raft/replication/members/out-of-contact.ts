@@ -1,4 +1,4 @@
-/** Tells when a close need not wait for a group, because no majority of it can answer. */
+/** Detects that no majority of a group can answer, so that a close need not wait for it. */
 import { type Observable, catchError, combineLatest, filter, of } from 'rxjs'
 import type { Link, Links } from '../../../common/model/peer.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'
@@ -28,7 +28,7 @@ export function outOfContact(
       const lacksMajority = absent.length > 0 && 2 * absent.length >= voters.length
       return lacksMajority || awaited.length > 0 || !IN_CONTACT.has(replicationState)
     }),
-    // A replica that has failed ends its commands by itself.
+    // Treat a failed replica as out of contact. It fails its own commands.
     catchError(() => of(undefined)),
   )
 }

@@ -2,53 +2,68 @@
  * Sends the messages of a replica to one peer, in order, and no faster than the link carries them.
  *
  * A transport delivers a frame whole, and batches what is waiting into one frame. On a narrow link
- * the receiver would hear nothing for many seconds, and take the leader for dead. So only a window
- * of bytes is on its way, which crosses the link in a fraction of the election timeout, and a larger
- * message goes in pieces. Delivery receipts open the window and measure the link, as in LEDBAT
- * (RFC 6817).
+ * the receiver would receive nothing for many seconds, and assume that the leader is dead. So only
+ * a window of bytes is in flight, small enough to cross the link in a fraction of the election
+ * timeout. A larger message is sent in pieces. Delivery receipts open the window and measure the
+ * link, as in LEDBAT (RFC 6817).
  *
- * No fixed window would do: one that suits a narrow link leaves a long, fast link idle. And receipts
- * alone cannot size it, because a queue on the link looks just like a longer link. So from time to
- * time the lane lets the link drain, and times one small message, the probe. What a receipt takes
- * beyond that time is queueing. See src/raft/README.md.
+ * No fixed window would do: one that suits a narrow link leaves a long, fast link idle. And
+ * receipts alone cannot size it, because a queue on the link looks just like a longer link. So from
+ * time to time the lane lets the link drain, and times one small message, the probe. Any time that
+ * a receipt takes beyond the probe's time is queueing delay. See src/raft/README.md.
  */
 import type { Fields } from '../../../common/base/fields.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 
 const WINDOW = { minBytes: 4 * 1024, firstBytes: 16 * 1024, growthMax: 4 } as const
-/** A message with fewer bytes of data measures the round trip, and not the bandwidth. */
+/**
+ * A message with less data than this can serve as a probe, because its time shows the round trip
+ * and not the bandwidth.
+ */
 const SMALL_BYTES = 512
 const ROUND_TRIPS_KEPT = 4
 /** Messages that are posted within this time, the resolution of timers, may share a frame. */
 const BURST_MS = 1
-/** A full window of a long link leaves in this many bursts, one for each receipt that it asks for. */
+/** On a high-latency link, a full window is sent in this many bursts, each with its own receipt. */
 const BURSTS = 4
-/** In election timeouts. */
+/** Durations, as multiples of the election timeout. */
 const TIMEOUTS = {
   /** The delay that the window may add to a round trip. */
   queueing: 1 / 4,
-  /** A link with a shorter round trip idles for under 6% of the time if its window is one frame. */
+  /**
+   * The round-trip time from which a window is split into bursts. A faster link idles for under 6%
+   * of the time even if its window is one frame.
+   */
   longLink: 1 / 64,
   measureEvery: 2,
-  /** A probe leaves a busy link idle for two round trips, so a steady link gets few. */
+  /**
+   * The interval between probes on a steady link. It is long, because a probe leaves a busy link
+   * idle for two round trips.
+   */
   measureSteadyEvery: 20,
-  /** A window that was not used for this long may be of a link that has changed since. */
+  /** A window that goes unused for this long shrinks again, because the link may have changed. */
   provenFor: 5,
-  /** Messages are outdated once their link has been silent for this long. */
+  /** Queued messages are dropped as stale once their link has been silent for this long. */
   stuck: 10,
 } as const
 
-/** What a lane sends with, and reports to. */
+/** The dependencies and callbacks of a `PacedLane`. */
 export interface LaneSetup {
   readonly electionTimeoutMs: number
   readonly windowBytesMax: number
   nowMs(): number
   schedule(work: () => void, delayMs: number): { unsubscribe(): void }
-  /** @param done asks for a receipt; it is called with false for a dead letter */
+  /**
+   * Sends a message.
+   * @param done requests a receipt. It is called with false if the message becomes a dead letter
+   */
   post(msg: Fields, done?: (isDelivered: boolean) => void): void
-  /** Returns a function that cuts the next piece off a message, and returns undefined at its end. */
+  /**
+   * Returns a function that cuts the next piece off a message, or undefined if the message cannot
+   * be split. That function returns undefined after the last piece.
+   */
   split(msg: Fields): ((bytesMax: number) => Parcel | undefined) | undefined
-  /** The peer has taken a part of something that takes long. */
+  /** Called when the peer acknowledges data while a long backlog is being sent. */
   onMoved(): void
 }
 
@@ -60,64 +75,82 @@ export interface Parcel {
 
 interface Waiting {
   parcel: Parcel
-  /** A heartbeat takes the place of one that waits directly before it. */
+  /** Whether this is a heartbeat. A new heartbeat replaces one that is last in the queue. */
   readonly isHeartbeat: boolean
   nextPiece?: ReturnType<LaneSetup['split']>
 }
 
-/** Messages that are sent at once. They may share a frame, so only the last receipt tells the speed. */
+/**
+ * Messages that are sent together. They may share a frame, so only their last receipt shows the
+ * link's speed.
+ */
 interface Burst {
   readonly atMs: number
   /** The bytes that the burst's receipts cover. */
   bytes: number
-  /** The bytes of the burst, and the awaited ones in front of them. */
+  /** The bytes of the burst, plus the unacknowledged bytes that were sent before it. */
   loadBytes: number
   receipts: number
 }
 
 /**
- * The traffic to one peer, until its link goes down. The invariants at the fields hold between
- * tasks, while the lane is open.
+ * The paced send queue for one peer, which lasts until the link goes down. The invariants in the
+ * field comments hold between tasks, while the lane is open.
  */
 export class PacedLane {
-  /** 0 until the second probe, because the first may include the start of a process. */
+  /**
+   * The measured round-trip time. It is 0 until the second probe, because the first may include the
+   * startup of a process.
+   */
   roundTripMs = 0
   readonly #setup: LaneSetup
-  /** Invariant: while a message waits, a receipt or `#nextBurst` is pending, which will move it. */
+  /**
+   * The waiting messages. Invariant: while one waits, a receipt or `#nextBurst` is pending, which
+   * will flush the queue.
+   */
   readonly #queue = new RingQueue<Waiting>()
-  /** The times of the latest probes. Invariant: `roundTripMs` is the shortest, if there are two. */
+  /**
+   * The round-trip times of the latest probes. Invariant: if there are at least two, `roundTripMs`
+   * is the shortest.
+   */
   readonly #roundTrips: number[] = []
-  /** How long a receipt takes without a queue. */
+  /** How long a receipt takes without queueing delay. */
   #baseMs = 0
-  /** Data waits until the link is empty, and then until a probe has crossed it alone. */
+  /**
+   * Whether a probe is due. Data then waits until the link has drained and a probe has crossed it
+   * alone.
+   */
   #isProbing = false
   /** Half the window at the last probe. If the window falls below it, the link needs a new probe. */
   #steadyBytes = 0
-  /** Whether the last probes agree, with each other and with the receipts since. */
+  /** Whether the latest probes agree with each other, and with the receipts since then. */
   #isSettled = false
   /**
-   * Data leaves while fewer bytes than these await a receipt. Invariant: unless it is
-   * `WINDOW.firstBytes`, it is at most `windowBytesMax`, and at least `WINDOW.minBytes` if that fits.
+   * The send window: data is sent while fewer bytes than this are unacknowledged. Invariant: it is
+   * either `WINDOW.firstBytes`, or between `WINDOW.minBytes` and `windowBytesMax`, where the upper
+   * limit wins.
    */
   #windowBytes: number = WINDOW.firstBytes
-  /** The largest window that the link has shown to bear in the present period. */
+  /** The largest window that the link has proved able to carry in the current period. */
   #provenBytes = 0
   #periodMs: number
   /** The bytes that pending receipts cover. Invariant: 0 if no receipt is pending. */
   #awaitedBytes = 0
   /** The bytes sent since the last request for a receipt. The next receipt covers them. */
   #untrackedBytes = 0
-  /** The pending receipts. Invariant: those of `#burst` are among them. */
+  /** The number of pending receipts. Invariant: it includes those of `#burst`. */
   #receipts = 0
   #burst = burstAt(-Infinity)
   /** When a burst most recently got its final receipt. */
   #arrivedMs = -Infinity
   #nextBurst: { unsubscribe(): void } | undefined
   #measuredMs = -Infinity
-  /** When the queue was last empty, and when it last had a receipt. */
+  /** When the queue was last empty, and when it last made progress. */
   #emptyMs = 0
   #movedMs = 0
-  /** Invariant: set only while a message waits. */
+  /**
+   * The callback to run once the queue is empty. Invariant: it is set only while a message waits.
+   */
   #whenEmpty: ((windowBytes: number) => void) | undefined
   #isSending = false
   #isClosed = false
@@ -138,7 +171,7 @@ export class PacedLane {
     this.#flush(nowMs)
   }
 
-  /** Runs `work` once nothing waits, unless a later call replaces it. */
+  /** Runs `work` once the queue is empty. A later call replaces the pending `work`. */
   whenEmpty(work: (windowBytes: number) => void): void {
     this.#whenEmpty = work
     this.#flush(this.#setup.nowMs())
@@ -151,7 +184,7 @@ export class PacedLane {
     this.#queue.drain()
   }
 
-  /** For tests: names each invariant of the fields that does not hold. */
+  /** For tests: yields a description of each violated invariant. */
   *violations(): Iterable<string> {
     if (this.#isClosed) return
     const isEmpty = this.#queue.length === 0
@@ -201,8 +234,9 @@ export class PacedLane {
   }
 
   /**
-   * The receipts of one frame return together. If the whole window were one frame, the link would
-   * stand idle for a round trip after each window.
+   * Returns whether the current burst is full, and if so schedules the next. The receipts of one
+   * frame return together, so a window that is sent as one frame would leave the link idle for a
+   * round trip.
    */
   #awaitsNextBurst(nowMs: number): boolean {
     const { atMs, bytes } = this.#burst
@@ -215,12 +249,15 @@ export class PacedLane {
     return true
   }
 
-  /** A receipt covers all earlier messages, so few need one. */
+  /**
+   * Sends a message, and requests a receipt if one is needed. Few messages need one, because a
+   * receipt also covers all earlier messages.
+   */
   #post({ msg, bytes }: Parcel, isPiece: boolean, nowMs: number): void {
     const coveredBytes = this.#untrackedBytes + bytes
     const isDue =
       this.#roundTrips.length < 2 || nowMs >= this.#measuredMs + this.#ms('measureEvery')
-    // Where a message cannot be split, the whole of it is the probe.
+    // If a message cannot be split, the whole message serves as the probe.
     const isProbe = this.#receipts === 0 && (this.#isProbing || (isDue && bytes < SMALL_BYTES))
     if (!isProbe && !isPiece && coveredBytes < this.#windowBytes / 4) {
       this.#untrackedBytes = coveredBytes
@@ -232,7 +269,8 @@ export class PacedLane {
     const burst = this.#burst
     burst.receipts++
     burst.bytes += coveredBytes
-    // The bytes without a receipt may have arrived long ago, and prove nothing about the link.
+    // Leave out the bytes that were sent without a receipt. They may have arrived long ago, and
+    // prove nothing about the link.
     burst.loadBytes = this.#awaitedBytes + bytes
     this.#untrackedBytes = 0
     this.#awaitedBytes += coveredBytes
@@ -242,11 +280,12 @@ export class PacedLane {
       this.#awaitedBytes -= coveredBytes
       this.#receipts--
       if (this.#isClosed) return
-      // Receipts come together, and the first of them has let the latest burst leave.
+      // Receipts arrive together, and the first one may have released the latest burst. These bytes
+      // were then no longer ahead of that burst.
       const latest = this.#burst
       if (latest !== burst && endMs < latest.atMs + BURST_MS) latest.loadBytes -= coveredBytes
       const isLast = --burst.receipts === 0
-      // One slow probe may have met a busy process, so a second one follows.
+      // Probe again after a slow probe, because it may only have met a busy process.
       if (isProbe)
         this.#isProbing &&= isDelivered && this.#exceeds(endMs - nowMs, this.#roundTrips.at(-1))
       if (!isDelivered) this.#windowBytes = Math.min(this.#windowBytes, WINDOW.firstBytes)
@@ -275,8 +314,8 @@ export class PacedLane {
   }
 
   /**
-   * Sets the window to what crosses the link in a round trip and the allowed queueing.
-   *
+   * Sets the window to the bytes that cross the link in one round trip plus the allowed queueing
+   * delay.
    * @param gapMs the time between the receipts of the previous burst and of this one
    */
   #fitWindow({ bytes, loadBytes }: Burst, tookMs: number, gapMs: number): void {
@@ -284,13 +323,14 @@ export class PacedLane {
     if (this.#exceeds(this.#baseMs, tookMs)) this.#isSettled = false
     const baseMs = (this.#baseMs = Math.min(tookMs, this.#baseMs))
     const queuedMs = tookMs - baseMs
-    // Without a queue the link is not full, however long it is.
+    // Grow the window if there is little queueing, because the link is then not full, whatever its
+    // latency.
     const factor = Math.min(
       WINDOW.growthMax,
       Math.max((baseMs + allowedMs) / tookMs, allowedMs / 2 / queuedMs),
     )
-    // Bursts that fill an empty link wait for each other, even if the window fits. So the window
-    // shrinks no further than to the speed at which this burst has crossed.
+    // Do not shrink below the speed at which this burst has crossed. Bursts that fill an empty link
+    // queue behind each other even if the window is right.
     const bytesPerMs = factor < 1 ? bytes / Math.max(BURST_MS, Math.min(queuedMs, gapMs)) : 0
     const leastBytes = Math.min(this.#windowBytes, bytesPerMs * (baseMs + allowedMs))
     const fitting = Math.min(
@@ -299,7 +339,8 @@ export class PacedLane {
     )
     this.#provenBytes = Math.max(this.#provenBytes, fitting)
     this.#windowBytes = (factor < 1 ? Math.min : Math.max)(this.#windowBytes, fitting)
-    // A queue looks like a link that has grown by as much. Only an empty link tells them apart.
+    // Consider a probe if the link is loaded and slow. Queueing looks like higher latency, and only
+    // a probe on an empty link tells them apart.
     if (loadBytes < this.#windowBytes / 2 || tookMs < allowedMs / 2) return
     const isSteady = this.#isSettled && this.#windowBytes > WINDOW.minBytes
     const dueMs = this.#measuredMs + this.#ms(isSteady ? 'measureSteadyEvery' : 'measureEvery')

@@ -1,4 +1,4 @@
-/** Keeps the lead away from a closing node, which runs no more jobs of `whileLeader`. */
+/** Moves the leadership away from a closing node, which no longer runs `whileLeader` jobs. */
 import {
   EMPTY,
   type Observable,
@@ -27,8 +27,9 @@ export interface ClosingReplica {
 }
 
 /**
- * Hands over whenever the replica leads. A group takes no commands during a transfer, so each voter
- * is tried only once: nodes that close together would otherwise pass the lead around for ever.
+ * Transfers the leadership whenever this replica leads. Each voter is tried only once, because
+ * nodes that close together would otherwise pass it around forever, and a group accepts no commands
+ * during a transfer.
  */
 export function passLeadOn(replica: ClosingReplica): Subscription {
   const { raft, status, scheduler } = replica
@@ -45,9 +46,9 @@ export function passLeadOn(replica: ClosingReplica): Subscription {
     .pipe(
       map(({ role }) => role === 'leader'),
       distinctUntilChanged(),
-      // A transfer that fails changes no status.
+      // Poll while leading, because a failed transfer does not change the status.
       switchMap((leads) => (leads ? timer(0, raft.tuning.heartbeatMs, scheduler) : EMPTY)),
-      // A replica that has failed reports that by itself, and leads no more.
+      // Ignore the error: a failed replica reports it by itself, and no longer leads.
       catchError(() => EMPTY),
     )
     .subscribe(tryNext)

@@ -29,25 +29,33 @@ export type CommandOutcome<Command, Result> =
   | { readonly type: 'applied'; readonly applied: Applied<Command, Result> }
   /** The state machine threw. */
   | { readonly type: 'threw'; readonly error: unknown }
-  /** The session had ended: this entry had no effect, an earlier copy of it may have had one. */
+  /**
+   * The session had been evicted, so this entry had no effect. An earlier copy of the command may
+   * have been applied.
+   */
   | { readonly type: 'expired' }
-  /** The client has the result. */
+  /** A duplicate of a command whose result the client has already received. */
   | { readonly type: 'outdated' }
 
-/** Learns what the entries did. */
+/** The callbacks that report the outcomes of applied entries. */
 export interface ApplyHandler<Command, Result> {
   onSession(nonce: number, name: number): void
-  /** A command was given to the state machine. */
+  /** A command has been applied to the state machine for the first time. */
   onNewCommand(header: CommandHeader, index: Index, outcome: CommandOutcome<Command, Result>): void
-  /** An entry has an outcome, which may be that of an earlier copy of its command. */
+  /**
+   * Reports the outcome of a command entry. For a duplicate, it is the outcome of the first copy.
+   */
   onCommand(header: CommandHeader, outcome: CommandOutcome<Command, Result>): void
-  /** After a snapshot or a version entry, the state lacks these fields of the initial one. */
+  /** Reports fields of the initial state that are missing after a snapshot or a version change. */
   onMissingFields?(fields: readonly string[]): void
-  /** Checks the callbacks of an application's machine. */
+  /** Checks an application's machine for async callbacks and for a reducer-style `apply`. */
   readonly form?: MachineForm | undefined
 }
 
-/** What a session remembers of a command: its client sends the rest again. */
+/**
+ * What a session caches for a command. The command itself is not cached, because a retry contains
+ * it.
+ */
 type Remembered =
   { readonly position: CommandPosition; readonly result: unknown } | { readonly error: unknown }
 
@@ -60,25 +68,31 @@ interface CommandBytes {
 
 const EXPIRED = { type: 'expired' } as const
 const OUTDATED = { type: 'outdated' } as const
-/** What a part of a snapshot is: its first byte. */
+/** The kinds of snapshot parts. The kind is a part's first byte. */
 export const PART = { session: 1, state: 2, block: 3 } as const
-/** Not valid MessagePack: a release that knows no block parts fails instead of misreading one. */
+/**
+ * A byte that is not valid MessagePack. It makes an older release fail on a block part, instead of
+ * misreading it.
+ */
 const UNDECODABLE = 0xc1
 
-/** The handler of entries whose proposers are gone. */
+/** A handler that ignores all outcomes, for replaying entries whose proposers are gone. */
 export const SILENT: ApplyHandler<unknown, unknown> = {
   onSession: () => undefined,
   onNewCommand: () => undefined,
   onCommand: () => undefined,
 }
 
-/** Returns a snapshot part with entries of a former group, which are applied as it is loaded. */
+/**
+ * Returns a snapshot part that holds entries of an earlier group. They are applied when the
+ * snapshot is loaded.
+ */
 export function blockPart({ term, first, count, bytes, membership }: EntryBlock): Uint8Array {
   const block = { term, first, count, bytes, membership }
   return Buffer.concat([Uint8Array.of(PART.block), encodeState(UNDECODABLE, block)])
 }
 
-/** The state machine of one replica, and how far it is. */
+/** The state machine of one replica, with its client sessions. */
 export class Applier<State, Command, Result> {
   readonly #machine: StateMachine<State, Command, Result>
   readonly #codec: Codec
@@ -86,10 +100,13 @@ export class Applier<State, Command, Result> {
   readonly #isVersioned: boolean
   #membership = membershipOf([])
   #state: State
-  /** Whether the state is still the initial one, so that its version may be chosen. */
+  /**
+   * Whether no entry has touched the initial state yet, so that it can still be recreated for
+   * another version.
+   */
   #isBlank = true
   #sessions = new Sessions()
-  /** What a snapshot has brought so far. */
+  /** The partial state of the snapshot that is being loaded. */
   #loading: Applier<State, Command, Result> | undefined
   #loadedMembership = this.#membership
 
@@ -110,7 +127,9 @@ export class Applier<State, Command, Result> {
     return this.#state
   }
 
-  /** The membership at the last applied entry, with the version and the founding. */
+  /**
+   * The membership at the last applied entry, including the group's version and founding number.
+   */
   get membership(): Membership {
     return this.#membership
   }
@@ -144,10 +163,9 @@ export class Applier<State, Command, Result> {
   }
 
   /**
-   * Returns the sessions and the state as they are now, one part after another. What is applied
-   * meanwhile changes none of them.
-   *
-   * @throws Error at the call or at a part, for a value that cannot be encoded
+   * Returns the current sessions and state as encoded snapshot parts. Commands that are applied
+   * during the iteration do not affect them.
+   * @throws Error at the call or during the iteration, for a value that cannot be encoded
    */
   save(isLean = false): Iterator<Uint8Array> {
     const sessions = this.#sessions.save()
@@ -159,7 +177,10 @@ export class Applier<State, Command, Result> {
     return encodeParts(sessions, parts)
   }
 
-  /** Begins a state that replaces the present one at `finishLoading`. */
+  /**
+   * Starts to load a snapshot into a separate state, which replaces the current one at
+   * `finishLoading`.
+   */
   startLoading(membership: Membership): void {
     this.#loading = new Applier<State, Command, Result>(this.#machine, this.#codec, SILENT)
     this.#loading.#adopt((this.#loadedMembership = membership), 0)
@@ -190,15 +211,17 @@ export class Applier<State, Command, Result> {
     this.#membership = this.#loadedMembership
     this.#loading = undefined
     this.#isBlank = false
-    // An `initial` that ignores the version shows the fields that `migrate` is about to add.
+    // Skip the check before a migration, because an `initial` that ignores the version already has
+    // the fields that `migrate` will add.
     const willMigrate =
       migrates(this.#machine) && versionOf(this.#membership) < (this.#machine.version ?? 1)
     if (!willMigrate) this.#checkFields()
   }
 
   /**
-   * @param index of the entry with the membership: 1 for the founding, and 0 for a marker that only
-   *   names the version of a snapshot
+   * Adopts a membership, and migrates the state if the version has risen.
+   * @param index the index of the membership entry: 1 for the group's first entry, and 0 for a
+   *   marker that only sets the version of a snapshot
    */
   #adopt(membership: Membership, index: Index): void {
     const [from, to] = [versionOf(this.#membership), versionOf(membership)]
@@ -218,7 +241,10 @@ export class Applier<State, Command, Result> {
     if (fields.length > 0) this.#handler.onMissingFields(fields)
   }
 
-  /** The functions of a machine without a version may use a further parameter for something else. */
+  /**
+   * Returns the version argument for the machine's functions. An unversioned machine gets none,
+   * because it may use that parameter for something else.
+   */
   #versionArgument(membership: Membership): readonly [version?: number] {
     return this.#isVersioned ? [versionOf(membership)] : []
   }
@@ -254,10 +280,10 @@ export class Applier<State, Command, Result> {
       const returned = this.#machine.apply(this.#state, command, position)
       form?.checkResult('apply', returned)
       checkCommand?.(returned)
-      // The session remembers the result, which may be a part of the state.
+      // Copy the result, because the session caches it and it may be part of the mutable state.
       const result = copyData(returned)
       const { index, term } = position
-      // A spread with new properties after it takes 2 µs, more than the rest of a command.
+      // Avoid a spread: with added properties it takes 2 µs, more than the rest of a command.
       return { type: 'applied', applied: { index, term, command, result } }
     } catch (error) {
       return { type: 'threw', error }
@@ -283,7 +309,10 @@ function rememberedOf(outcome: CommandOutcome<unknown, unknown>): Remembered | u
   return { position: { index, term }, result }
 }
 
-/** @param whole the state, where it is one part */
+/**
+ * Encodes the sessions and then the state.
+ * @param whole the encoded state, if it is saved as a single part
+ */
 function* encodeParts(
   sessions: readonly SavedSession[],
   parts: readonly unknown[],
@@ -297,14 +326,14 @@ function* encodeParts(
   for (const part of parts) yield encodeState(PART.state, part)
 }
 
-/** An error is saved without its class: what a client gets of it is the message. */
+/** Reduces a cached error to its name and message, which is all that a client needs. */
 function plainError(result: unknown): unknown {
   const { error } = result as { readonly error?: unknown }
   if (!isError(error)) return result
   return { error: { name: error.name, message: error.message } }
 }
 
-/** Returns a command and its result for a caller, who may change both. */
+/** Returns a deep copy of a command and its result, which the caller may modify. */
 export function detached<Command, Result>(
   applied: Applied<Command, Result>,
 ): Applied<Command, Result> {

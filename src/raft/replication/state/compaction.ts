@@ -2,8 +2,9 @@
  * Decides when a replica takes a snapshot, and how much of its log it keeps.
  *
  * Usually a snapshot is due after `snapshotBytes` of log, and the log keeps the entries since the
- * snapshot before it. Space is short if the next snapshot might not fit, which is at most as large
- * as the last one and the log since. Then it is taken early and lean, and no entry is kept.
+ * previous snapshot. The next snapshot is assumed to be at most as large as the last one plus the
+ * log since then. If that might not fit on the disk, the snapshot is taken early and "lean"
+ * (without optional data), and no entries are kept.
  */
 import type { SpaceReport, Storage } from '../../consensus/log/storage.ts'
 import { type SnapshotDone, type SnapshotWriter, isOutOfSpace } from './snapshot-writer.ts'
@@ -14,12 +15,14 @@ import type { SnapshotTransfer } from '../../consensus/raft/progress.ts'
 import { slackMs } from '../../consensus/raft/pace.ts'
 import type { SchedulerLike } from 'rxjs'
 
-/** A snapshot that is being sent may make the log this many times longer. */
+/** While a snapshot is being sent, the log may grow to this multiple of its usual size. */
 const SENDING_FACTOR = 4
-/** The pause after a snapshot that did not fit doubles: each attempt fills the disk. */
+/**
+ * The back-off after a snapshot that did not fit. It doubles, because each attempt fills the disk.
+ */
 const PAUSE_MS = { first: 500, max: 8_000 } as const
 
-/** What the log of a replica is compacted with. */
+/** The dependencies of `Compaction`. */
 export interface CompactionSetup {
   readonly raft: Raft
   readonly storage: Storage
@@ -32,10 +35,16 @@ export interface CompactionSetup {
 /** The snapshots of one replica, and the compaction of its log. */
 export class Compaction {
   readonly #setup: CompactionSetup
-  /** The size of the log that was applied since the last snapshot began, and before that one. */
+  /**
+   * The bytes of log that were applied since the last snapshot began, and the bytes that this
+   * snapshot covers.
+   */
   #logBytes = 0
   #coveredBytes = 0
-  /** The snapshots that followers were taking when a later one began, and the log that they hold. */
+  /**
+   * The older snapshots that are kept because followers are still receiving them, and the bytes of
+   * log that are kept with them.
+   */
   #keptIds: readonly number[] = []
   #keptBytes = 0
   #space: SpaceReport = { roomBytes: Infinity, stepBytes: 0 }
@@ -48,12 +57,18 @@ export class Compaction {
     setup.storage.plan(this.#dueBytes)
   }
 
-  /** Whether even a lean snapshot did not fit, and none has been written since. */
+  /**
+   * Whether even a lean snapshot (one without optional data) did not fit, and none has been written
+   * since.
+   */
   get isOutOfSpace(): boolean {
     return this.#failures > 0
   }
 
-  /** @param bytes what the entries take on the disk */
+  /**
+   * Records that the log has grown.
+   * @param bytes the size of the new entries on the disk
+   */
   onGrown(bytes: number): void {
     this.#logBytes += bytes
     this.check()
@@ -68,7 +83,7 @@ export class Compaction {
     this.check()
   }
 
-  /** The state is that of a snapshot from elsewhere. */
+  /** Resets the counters after a snapshot has been loaded. */
   onRestored(): void {
     this.#logBytes = 0
     this.#failures = 0
@@ -105,7 +120,7 @@ export class Compaction {
     })
   }
 
-  /** Takes a snapshot, and removes all of the log that it contains. */
+  /** Takes a snapshot, and discards all log entries that it includes. */
   compact(done: SnapshotDone): void {
     const { storage } = this.#setup
     const takeLatest = (): void =>
@@ -113,15 +128,15 @@ export class Compaction {
         if (outcome instanceof ClusterError) done(outcome)
         else this.#dropLog(() => done(outcome))
       })
-    // One that is being written lacks the latest entries.
+    // Wait for a snapshot that is already being written, and then take another, because the first
+    // lacks the latest entries.
     const leave = (): void => storage.leaveSegment(takeLatest)
     if (this.#setup.writer.isWriting) this.take(leave)
     else leave()
   }
 
   /**
-   * Call it with the outcome of every snapshot of this replica.
-   *
+   * Handles the outcome of a snapshot. Call it for every snapshot that this replica takes.
    * @returns false if another attempt follows at once
    */
   onOutcome(outcome: SavedSnapshot | ClusterError): boolean {
@@ -156,7 +171,9 @@ export class Compaction {
     return this.#space.roomBytes <= this.#snapshotBytes + this.#logBytes
   }
 
-  /** The next snapshot would take the space of a file that a follower is still taking. */
+  /**
+   * Returns whether a follower is receiving a snapshot, whose file the next snapshot would replace.
+   */
   #isSending(): boolean {
     return this.#transfers().some(({ next }) => next > 0)
   }
@@ -165,7 +182,7 @@ export class Compaction {
     return [...new Set(this.#transfers().map(({ id }) => id))]
   }
 
-  /** Returns the transfers to followers that answer. */
+  /** Returns the snapshot transfers to followers that are responsive. */
   #transfers(): SnapshotTransfer[] {
     const { raft, scheduler } = this.#setup
     const nowMs = scheduler.now()
@@ -175,7 +192,10 @@ export class Compaction {
     )
   }
 
-  /** Lets transfers outlast a new snapshot, as far as the disk allows. */
+  /**
+   * Keeps the snapshots that are being sent readable after a new snapshot, as far as disk space
+   * allows.
+   */
   #keep(wantedIds: readonly number[]): void {
     const isTooLong = this.#keptBytes + this.#logBytes >= SENDING_FACTOR * this.#dueBytes
     const ids = isTooLong || this.#isShort || this.isOutOfSpace ? [] : wantedIds

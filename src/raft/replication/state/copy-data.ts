@@ -1,12 +1,12 @@
-/** Separates what callers get from what the state machine keeps. */
+/** Copies values, so that callers do not share mutable objects with the state machine. */
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../../common/base/built-ins.ts'
 import { defineOwn } from '../../../common/base/define-own.ts'
 
 /**
- * Returns a deep copy of arrays, plain objects, maps, sets, dates and bytes. Instances of other
- * classes and functions are kept: `structuredClone` would strip the former and refuse the latter.
- *
- * @param copies what was copied so far, by its original
+ * Returns a deep copy of arrays, plain objects, maps, sets, dates and bytes. Functions and
+ * instances of other classes are not copied. `structuredClone` is unsuitable, because it rejects
+ * functions and strips classes.
+ * @param copies the copies made so far, keyed by their originals
  */
 export function copyData<T>(value: T, copies?: Map<unknown, unknown>): T {
   if (typeof value !== 'object' || value === null) return value
@@ -17,11 +17,14 @@ export function copyData<T>(value: T, copies?: Map<unknown, unknown>): T {
 
 function copyBytes(bytes: Uint8Array): Uint8Array {
   if (bytes.constructor === Uint8Array) return new Uint8Array(bytes)
-  // The `slice` of a Buffer returns a view.
+  // Use the `slice` of Uint8Array, because that of a Buffer returns a view and not a copy.
   return Uint8Array.prototype.slice.call(bytes)
 }
 
-/** Most results are: they need no record of copies. */
+/**
+ * Returns whether a value is a plain object without nested objects. Most results are, and they can
+ * be copied with a spread.
+ */
 function isFlat(value: object): boolean {
   if (Object.getPrototypeOf(value) !== Object.prototype) return false
   for (const key in value) {
@@ -42,7 +45,8 @@ function copyObject(value: object, copies: Map<unknown, unknown>): object {
     }
     return copy
   }
-  // The name tells a built-in type of any realm from its subclasses.
+  // Compare the constructor's name, which distinguishes a built-in type from its subclasses in any
+  // realm.
   const name = prototype?.constructor?.name
   if (name === 'Array' && Array.isArray(value)) {
     const copy: unknown[] = []

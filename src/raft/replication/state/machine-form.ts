@@ -1,14 +1,17 @@
 /**
- * Notices a state machine whose callbacks have the wrong form: async ones, and an `apply` that
- * returns the next state as a reducer does. Both are judged by the values that they return.
+ * Detects two mistakes in a state machine: async callbacks, and an `apply` that returns the next
+ * state as a reducer does. Both are detected from the returned values.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { isDate, isMap, isPromise, isSet } from '../../../common/base/built-ins.ts'
 import { isObject } from '../../../common/base/fields.ts'
 
-/** A reducer shows at its first command that changes anything. */
+/**
+ * How many commands are checked. A reducer reveals itself at its first command that changes
+ * anything.
+ */
 const COMMANDS_MAX = 100
-/** All checks of a replica together look at this many values, which takes about 50 ms. */
+/** The total number of values that a replica's checks may inspect, which takes about 50 ms. */
 const VALUES_MAX = 500_000
 
 const SYNCHRONOUS = {
@@ -30,7 +33,7 @@ export class MachineForm {
   #commandsLeft = COMMANDS_MAX
   #valuesLeft = VALUES_MAX
 
-  /** @param warn gets the rest of a sentence about the replica */
+  /** @param warn receives a phrase that follows "the replica" */
   constructor(warn: (problem: string) => void) {
     this.#warn = warn
   }
@@ -45,7 +48,7 @@ export class MachineForm {
     )
   }
 
-  /** Call it before `apply`, and the result, if there is one, with what `apply` has returned. */
+  /** Call this before `apply`. If it returns a function, call that with the result of `apply`. */
   watchCommand(state: unknown, command: unknown): ((result: unknown) => void) | undefined {
     if (this.#commandsLeft <= 0) return undefined
     this.#commandsLeft--
@@ -56,7 +59,8 @@ export class MachineForm {
     const isReduced = (result: unknown): boolean =>
       isNextState(result, state, () => this.#valuesOf(command) ?? [])
     return (result) => {
-      // A machine that has once changed its state in place is no reducer.
+      // Stop checking once the machine changes its state in place, because then it is not a
+      // reducer.
       const hasChanged = !isUnchanged(unlessThrown(() => this.#valuesOf(state)))
       if (hasChanged) this.#commandsLeft = 0
       if (hasChanged || unlessThrown(() => isReduced(result)) !== true) return
@@ -84,7 +88,10 @@ export class MachineForm {
   }
 }
 
-/** A getter in the state may throw, which must not fail a command on this replica alone. */
+/**
+ * Ignores errors from `look`. A getter in the state may throw, and that must not fail a command on
+ * this replica alone.
+ */
 function unlessThrown<T>(look: () => T): T | undefined {
   try {
     return look()
@@ -105,13 +112,17 @@ function isNextState(result: unknown, state: unknown, partsOfCommand: () => unkn
   if (![...present].every(fits)) return false
   const added = [...next].filter(([key]) => !present.has(key))
   if (added.length === 0) return !isDeepStrictEqual(result, state)
-  // A collection grows by what the command names. Other keys are those of an ordinary result.
+  // New keys suggest a reducer only if they come from the command, as when a collection grows.
+  // Otherwise this is an ordinary result.
   const parts = new Set(partsOfCommand())
   const isList = Array.isArray(state)
   return added.every(([key, value]) => !isMissing(value) && parts.has(isList ? value : key))
 }
 
-/** A summary may have the keys of the state, with counts in place of its collections. */
+/**
+ * Returns whether two values could be the same field. Types are compared because a summary may have
+ * the state's keys, with counts in place of its collections.
+ */
 function isAlike(a: unknown, b: unknown): boolean {
   return typeof a === typeof b || isMissing(a) || isMissing(b)
 }

@@ -1,4 +1,4 @@
-/** What operators do with the disk of a replica: snapshots, compaction, and its size. */
+/** Operations on the disk of a replica: taking snapshots, compacting, and measuring its size. */
 import type { DiskUse, Storage } from '../../consensus/log/storage.ts'
 import { Observable, Subject, concatMap, map, merge, take } from 'rxjs'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
@@ -24,7 +24,7 @@ export class ReplicaDisk {
     return this.#call((done) => this.#driver.snapshot(how, done))
   }
 
-  /** Takes a snapshot, and removes the log that it contains. */
+  /** Takes a snapshot, and discards the log entries that it includes. */
   compact(): Observable<CompactionReport> {
     const compacted = this.snapshot('compact').pipe(
       concatMap(({ bytes }) => this.measure().pipe(map((after) => ({ bytes, after })))),

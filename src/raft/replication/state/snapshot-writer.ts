@@ -9,17 +9,17 @@ import type { SchedulerLike } from 'rxjs'
 import { SnapshotEncoder } from '../../consensus/log/snapshot-bytes.ts'
 import type { Storage } from '../../consensus/log/storage.ts'
 
-/** After this time, or this size, the state machine lets timers and sockets run. */
+/** The time and size after which encoding yields to the event loop. */
 const SLICE_MS = 5
 const SLICE_BYTES = 1_048_576
 const IDS = 2 ** 48
 /** The `cause` of a snapshot that did not fit. */
 const NO_SPACE = Object.freeze({ code: 'ENOSPC' })
 
-/** Gets a snapshot that is durable, or why there is none. */
+/** Called with the durable snapshot, or with the reason why it failed. */
 export type SnapshotDone = (outcome: SavedSnapshot | ClusterError) => void
 
-/** What a replica takes snapshots of, and with. */
+/** The dependencies of a `SnapshotWriter`. */
 export interface SnapshotSource {
   readonly group: string
   readonly raft: Raft
@@ -39,7 +39,7 @@ export function isOutOfSpace(outcome: SavedSnapshot | ClusterError): boolean {
 export class SnapshotWriter {
   readonly #source: SnapshotSource
   readonly #done: SnapshotDone
-  /** Counts the snapshots: what is left of one that was given up has no effect. */
+  /** A generation counter, so that the remaining callbacks of a cancelled snapshot are ignored. */
   #count = 0
   #isWriting = false
   #waiting: SnapshotDone[] = []
@@ -77,7 +77,10 @@ export class SnapshotWriter {
     if (!this.#isWriting) this.#start(isLean)
   }
 
-  /** Gives up the snapshot that is being written: the disk takes that of a leader. */
+  /**
+   * Cancels the snapshot that is being written, as when the leader's snapshot must be written
+   * instead.
+   */
   cancel(reason: string): void {
     this.#count++
     if (this.#isWriting) this.#end(new ClusterError('SNAPSHOT_FAILED', reason))
@@ -133,7 +136,10 @@ export class SnapshotWriter {
     writeSlice()
   }
 
-  /** @returns whether the snapshot ends with this slice */
+  /**
+   * Encodes parts until the time or size limit of one slice is reached.
+   * @returns whether the snapshot ends with this slice
+   */
   #encodeSlice(
     parts: Iterator<Uint8Array>,
     encoder: SnapshotEncoder,
@@ -163,7 +169,7 @@ export class SnapshotWriter {
         fail('the data read back from the disk differs from what was written')
       return
     }
-    // It is on the disk, although it was given up since.
+    // Report a cancelled snapshot too, because it has reached the disk anyway.
     if (count === this.#count) this.#end(snapshot)
     else this.#done(snapshot)
   }

@@ -1,6 +1,6 @@
 /**
- * The bytes of a state: what a message can carry, and also `Map` and `Set`, which states are often
- * made of.
+ * Encodes a state. It supports every value that a message can carry, and also `Map` and `Set`,
+ * which states often contain.
  *
  *     Map([['a', 1]])    { '\0map': [['a', 1]] }
  *     Set([1])           { '\0set': [1] }
@@ -13,11 +13,11 @@ import { messagePack } from '../../../common/codec/message-pack.ts'
 const MARK = '\0'
 const MAP = `${MARK}map`
 const SET = `${MARK}set`
-/** A state is trusted, and may have any number of values. */
+/** A codec with practically no limit on the number of values, because a state is trusted. */
 const codec = messagePack({ maxMessageValues: 2 ** 31 })
 
 /**
- * Returns the bytes of a value behind one byte that says what it is.
+ * Encodes a value, prefixed with the byte `kind`.
  *
  * @throws Error with the path of a value that cannot be encoded, such as an instance of a class
  */
@@ -32,7 +32,7 @@ export function encodeState(kind: number, value: unknown): Uint8Array {
   }
 }
 
-/** Returns the value behind the first byte. It shares no memory with `bytes`. */
+/** Decodes the value after the first byte. The result shares no memory with `bytes`. */
 export function decodeState(bytes: Uint8Array): unknown {
   return fromPlain(codec.decode(bytes, 1, bytes.length))
 }
@@ -53,7 +53,10 @@ function fromPlain(value: unknown): unknown {
   return mapObject(value, (key) => key.slice(1), fromPlain)
 }
 
-/** @param rename gets the keys that begin with the mark */
+/**
+ * Converts the values of an object.
+ * @param rename applied to the keys that begin with `MARK`
+ */
 function mapObject(
   value: object,
   rename: (key: string) => string,

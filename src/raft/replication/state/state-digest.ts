@@ -1,14 +1,20 @@
 /**
- * The digest of a state whose machine has no `hash`. It covers what `encodeState` writes, so a
- * snapshot does not change it, but it ignores the order of keys and of the members of a set.
+ * The digest of a state whose machine has no `hash`. It covers what `encodeState` writes, so it
+ * survives a snapshot. It ignores the order of keys and of the members of a set.
  */
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../../common/base/built-ins.ts'
 import { DEPTH_MAX } from '../../../common/codec/limits.ts'
 
-/** At this encoded size, a digest takes 3 to 7 ms, depending on the shape of the state. */
+/**
+ * Maximum encoded size of a state that is compared. At this size, a digest takes 3 to 7 ms,
+ * depending on the shape of the state.
+ */
 export const COMPARED_BYTES_MAX = 256 * 1024
 
-/** Objects with more keys than fit the limit. Even listing half a million keys takes 200 ms. */
+/**
+ * Objects that are known to have too many keys. They are remembered because even listing half a
+ * million keys takes 200 ms.
+ */
 const TOO_LARGE = new WeakSet<object>()
 const KEYS_MAX = COMPARED_BYTES_MAX / 4
 const NOT_COMPARED = Symbol('not compared')
@@ -25,9 +31,13 @@ const KIND = {
 }
 const FLOAT = new DataView(new ArrayBuffer(8))
 
-/** Returns undefined for a state that is too large, or that no snapshot could hold. */
+/**
+ * Returns the digest of a state, or undefined if the state is too large or could not be saved in a
+ * snapshot.
+ */
 export function stateDigest(state: unknown): number | undefined {
-  // Encoding the state to learn its size would block for as long as the state is large.
+  // Count a lower bound of the size during the walk, because encoding a large state just to measure
+  // it would block.
   let bytesAtLeast = 0
   const count = (bytes: number): void => {
     if ((bytesAtLeast += bytes) > COMPARED_BYTES_MAX) throw NOT_COMPARED
@@ -81,7 +91,7 @@ function textDigest(kind: number, text: string): number {
 }
 
 function numberDigest(kind: number, value: number): number {
-  // NaN has many bit patterns, and -0 equals 0.
+  // Hash NaN and zero as text, because NaN has many bit patterns and -0 must equal 0.
   if (!value) return textDigest(kind, `${value}`)
   FLOAT.setFloat64(0, value)
   return mix(mix(kind, FLOAT.getInt32(0)), FLOAT.getInt32(4))

@@ -99,11 +99,16 @@ export function declaredVersion({ version }: { readonly version?: unknown }): nu
   return Number.isSafeInteger(version) && (version as number) >= 1 ? (version as number) : undefined
 }
 
-/** Machines that copy the binaries that they keep of a command, and so get views of the log. */
+/** Machines that receive binaries as views of the log, because they copy whatever they keep. */
 export const BORROWING_MACHINES = new WeakSet<object>()
 
-/** For machines that can leave something out of a snapshot if the disk is short: their `save` then. */
+/**
+ * An alternative `save` for each machine that can leave data out of a snapshot when disk space is
+ * short.
+ */
 export const LEAN_SAVES = new WeakMap<object, NonNullable<StateMachine<never>['save']>>()
 
-/** For machines that support a higher version than they need: the version to move their group to. */
+/**
+ * The version to raise the group to, for each machine that supports a higher version than it needs.
+ */
 export const TARGET_VERSIONS = new WeakMap<object, number>()

@@ -1,8 +1,8 @@
 /**
- * Replaces a state that differs from the majority's by a snapshot of that majority.
+ * Replaces a state that differs from the majority's with a snapshot from that majority.
  *
- * The log is not in doubt, so the replica goes on voting and storing entries. It only stops
- * applying them, and fetches a snapshot that is at least as far: its state never moves back.
+ * The log is still trusted, so the replica keeps voting and storing entries. It only stops applying
+ * them, and fetches a snapshot at or after its applied index, so that its state never moves back.
  */
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
@@ -13,14 +13,14 @@ import { TICK_MS } from '../health/replication-state.ts'
 import { slackMs } from '../../consensus/raft/pace.ts'
 import { replicasOf } from '../../consensus/raft/membership.ts'
 
-/** A repair that does not move for this time is given up. */
+/** A repair that makes no progress for this long is abandoned. */
 const SILENCE_MS = 3_000
 /** The pause between repairs doubles, in case they do not help. */
 const PAUSE_MS = { first: 2_000, max: 600_000 } as const
 
 interface Fetch {
   readonly donor: Pid
-  /** The snapshot, and how many of its bytes are written. */
+  /** The id of the snapshot, and how many of its bytes are written. */
   id: number
   offset: number
   isWriting: boolean
@@ -34,7 +34,10 @@ export class StateRepair {
   #fetch: Fetch | undefined
   #attempts = 0
   #nextMs = -Infinity
-  /** Before this time it takes no snapshot for others: the last one has failed. */
+  /**
+   * Until this time, the replica takes no snapshot for other replicas' repairs, because the last
+   * attempt failed.
+   */
   #unableUntilMs = -Infinity
 
   constructor(replica: RunningReplica, onRepaired: (donor: Pid, index: Index) => void) {
@@ -42,7 +45,7 @@ export class StateRepair {
     this.#onRepaired = onRepaired
   }
 
-  /** Begins a repair, unless one runs or has just ended. Returns whether it has begun. */
+  /** Begins a repair, unless one is running or has just ended. Returns whether it has begun. */
   start(majority: readonly Pid[]): boolean {
     const { raft, updater, snapshots, scheduler } = this.#replica
     const nowMs = scheduler.now()
@@ -58,7 +61,7 @@ export class StateRepair {
     return true
   }
 
-  /** Ends the repair, done or not. */
+  /** Ends the repair, whether or not it has succeeded. */
   stop(): void {
     if (this.#fetch === undefined) return
     const { updater, scheduler } = this.#replica
@@ -72,7 +75,7 @@ export class StateRepair {
     if (fetch === undefined || fetch.isWriting) return
     const { raft, link, scheduler } = this.#replica
     const nowMs = scheduler.now()
-    // A chunk may be on its way over a slow link.
+    // Count progress on a slow link as activity, because a chunk may be in transit.
     const silentMs = nowMs - Math.max(fetch.movedMs, link.movedMs) - slackMs(raft, nowMs)
     if (silentMs >= SILENCE_MS) this.stop()
     else if (silentMs >= TICK_MS / 2) this.#ask(fetch)
@@ -99,7 +102,8 @@ export class StateRepair {
       if (updater.appliedIndex < asked.index || scheduler.now() < this.#unableUntilMs) return
       link.note(to, { type: 'wait' })
       compaction.take((outcome) => {
-        // The failure is an event of this replica. The other one gives up, and tries the next.
+        // Stop answering for a while, so that the requester times out and tries the next donor. The
+        // failure is already reported as an event here.
         if (outcome instanceof ClusterError) this.#unableUntilMs = scheduler.now() + 2 * SILENCE_MS
       })
       return
@@ -115,7 +119,7 @@ export class StateRepair {
   #write(fetch: Fetch, { id, index, offset, size, bytes }: NoteOf<'chunk'>): void {
     const { raft, storage, updater, scheduler } = this.#replica
     if (offset !== (id === fetch.id ? fetch.offset : 0)) return
-    // The snapshot must be one that this replica could have taken itself.
+    // Accept only a snapshot between this replica's applied index and its commit index.
     if (index < updater.appliedIndex || index > raft.commitIndex) return
     fetch.isWriting = true
     storage.writeSnapshot(offset, [bytes], (isWritten) => {

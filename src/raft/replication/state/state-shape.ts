@@ -1,10 +1,10 @@
-/** Changes the shape of a state from version to version, and notices one that was not changed. */
+/** Migrates a state between versions, and detects a state that was not migrated. */
 import { isPlainObject } from '../../../common/base/built-ins.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { type StateMachine, declaredVersion } from './state-machine.ts'
 
-/** Deeper objects are more likely data than structure. */
+/** How deep to look for missing fields. Deeper objects are more likely data than structure. */
 const DEPTH_MAX = 3
 
 type Shaped<State> = Pick<StateMachine<State>, 'version' | 'initial' | 'migrate'>
@@ -14,12 +14,18 @@ export function migrates<State>(machine: Shaped<State>): boolean {
   return machine.migrate !== undefined && declaredVersion(machine) !== undefined
 }
 
-/** Another machine's `initial` may use a parameter for something else. */
+/**
+ * Returns the initial state. Only a machine with `migrate` is passed the version, because others
+ * may use that parameter for something else.
+ */
 export function initialState<State>(machine: Shaped<State>, version: number): State {
   return migrates(machine) ? machine.initial(version) : machine.initial()
 }
 
-/** @throws ClusterError `COMMAND_FAILED` */
+/**
+ * Runs `migrate` for each version after `from`, up to `to`.
+ * @throws ClusterError `COMMAND_FAILED`
+ */
 export function migrated<State>(
   machine: Shaped<State>,
   state: State,
@@ -39,14 +45,14 @@ export function migrated<State>(
         cause,
       })
     }
-    // `(state) => (state.list = [])` returns a field, and no new state.
+    // Ignore a returned field: `(state) => (state.list = [])` does not return a new state.
     const isField = isPlainObject(result) && Object.values(result).includes(returned)
     if (typeof returned === 'object' && returned !== null && !isField) result = returned
   }
   return result
 }
 
-/** Returns the paths of the fields that the initial state of a version has, and `state` lacks. */
+/** Returns the paths of the fields that the version's initial state has, but `state` lacks. */
 export function missingFields<State>(
   machine: Shaped<State>,
   state: State,

@@ -1,6 +1,6 @@
 /**
- * Keeps the state of a replica at the commit index: applies entries, and loads snapshots, in slices
- * that let timers and sockets run.
+ * Keeps the state of a replica at the commit index. It applies entries and loads snapshots in time
+ * slices, between which it yields to the event loop.
  */
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import type { Membership } from '../../consensus/raft/membership.ts'
@@ -12,17 +12,26 @@ import { SnapshotDecoder } from '../../consensus/log/snapshot-bytes.ts'
 import type { Storage } from '../../consensus/log/storage.ts'
 import { type EntryBlock, type Index, lastIndexOf } from '../../consensus/raft/raft-log.ts'
 
-/** The entries that are applied in one piece: they take about a millisecond. */
+/** Maximum bytes of entries per batch. Applying them takes about a millisecond. */
 const APPLY_BYTES_MAX = 128 * 1024
-/** A read verifies whole records, so one that is smaller than they are repeats most of its work. */
+/**
+ * The size of a read from the disk. It is large because a read verifies whole records, so smaller
+ * reads would repeat most of that work.
+ */
 const FETCH_BYTES_MAX = 2 * 1024 * 1024
-/** After this time, the state machine lets timers and sockets run. */
+/** The time after which applying yields to the event loop. */
 const SLICE_MS = 5
 /** The bytes of a snapshot that are loaded at once, which takes a few milliseconds. */
 const LOAD_BYTES_MAX = 256 * 1024
-/** The most bytes that the log adds to a block: its head, a record's head, padding and a seal. */
+/**
+ * Maximum overhead of a block on the disk: the block's head, a record's head, padding and a seal
+ * record.
+ */
 const STORED_BLOCK_BYTES = 208
-/** When to look for the snapshot that has replaced the one that was being loaded. */
+/**
+ * The delay before retrying with the newer snapshot, if the one that is being loaded has been
+ * replaced.
+ */
 const REPLACED_MS = 10
 
 /** The state machine, as a replica drives it: see `Applier`. */
@@ -35,15 +44,15 @@ export interface DrivenState {
   finishLoading(): void
 }
 
-/** Learns how far the state is. */
+/** The callbacks that report the progress of the state. */
 export interface StateHandler {
-  /** Entries were applied that take at most this much of the disk. */
+  /** Entries were applied. `bytes` is an upper bound on their size on the disk. */
   onApplied(bytes: number): void
-  /** `appliedIndex` has moved: by one block, or to a snapshot. */
+  /** `appliedIndex` has advanced, by one block of entries or to a snapshot. */
   onAdvanced(): void
   /** The read may run now. */
   onReadable(ticket: unknown): void
-  /** The state is that of a snapshot: the results of the commands in it were not reported. */
+  /** A snapshot has replaced the state. The results of the commands in it were not reported. */
   onRestored(): void
   onFailed(error: ClusterError): void
 }
@@ -56,7 +65,7 @@ interface WaitingRead {
 
 /** The state of one replica, from the opening of its storage to `close`. */
 export class StateUpdater {
-  /** The state has the effect of every entry up to here. */
+  /** The index of the last entry that has been applied to the state. */
   appliedIndex: Index = 0
   readonly #raft: Raft
   readonly #storage: Storage
@@ -65,7 +74,7 @@ export class StateUpdater {
   readonly #handler: StateHandler
   readonly #subscriptions = new Subscription()
   #reads: WaitingRead[] = []
-  /** Committed blocks from the disk that follow `appliedIndex`, in reverse order. */
+  /** Committed blocks after `appliedIndex` that were read from the disk, in reverse order. */
   #fetched: EntryBlock[] = []
   /** Whether entries are being applied, or a snapshot is being loaded. */
   #isBusy = false
@@ -123,7 +132,7 @@ export class StateUpdater {
     else this.#reads.push(read)
   }
 
-  /** Applies what is committed: now, or in slices where it takes long. */
+  /** Applies the committed entries. If that takes long, it continues in later tasks. */
   applyCommitted(): void {
     if (this.#isBusy) return
     const { log } = this.#raft
@@ -144,7 +153,7 @@ export class StateUpdater {
     this.#isBusy = false
   }
 
-  /** Replaces the state by that of a snapshot. */
+  /** Replaces the state with a snapshot. */
   restore(snapshot: SavedSnapshot): void {
     const load = ++this.#loads
     const { id, last } = snapshot
@@ -198,13 +207,14 @@ export class StateUpdater {
     this.applyCommitted()
   }
 
-  /** Reads entries that are no longer in memory: after a restart, all that were committed. */
+  /** Reads committed entries that are no longer in memory, as after a restart. */
   #fetchCommitted(): void {
     const load = this.#loads
     this.#storage.read(this.appliedIndex + 1, FETCH_BYTES_MAX, (blocks) => {
       if (load !== this.#loads) return
       const { log, commitIndex } = this.#raft
-      // The disk may still have a tail that a new leader has replaced.
+      // Keep only committed blocks whose term matches, because the disk may still have entries that
+      // a new leader has replaced.
       this.#fetched = blocks
         .filter((one) => lastIndexOf(one) <= commitIndex && log.termAt(one.first) === one.term)
         .toReversed()
