@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 
 /**
- * Returns endpoints on loopback ports that are free now. Another process may take a port before a
- * node binds it: start the example again then.
+ * Returns endpoints on loopback ports that are free now. If another process takes a port before a
+ * node binds it, start the example again.
  */
 export async function localEndpoints(count: number): Promise<readonly string[]> {
   // All ports are held at once, so that no two endpoints are the same.

@@ -1,4 +1,4 @@
-/** What `explore` checks of the Raft example: a register on its log, and a client per node. */
+/** The `explore` scenario for the Raft example: a register on its log, and a client per node. */
 import {
   type CallRecord,
   type Scenario,

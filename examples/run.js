@@ -33,7 +33,7 @@ function run(...args) {
 /** Compiles the examples, and returns an exit code. */
 function build() {
   const tsc = path(new URL('../node_modules/typescript/bin/tsc', HERE))
-  // The examples import the built library, so `rx-cluster` must name the package above them.
+  // Remove any package.json there, so that `rx-cluster` resolves to the package above it.
   rmSync(new URL('package.json', BUILT), { force: true })
   const isBuilt = existsSync(new URL('../dist/index.js', HERE))
   if (!isBuilt && run(path(new URL('../build/run.js', HERE))) !== 0) return 1

@@ -14,7 +14,7 @@ function when(worker: Worker, event: 'listening' | 'exit'): Promise<unknown> {
 
 async function start(): Promise<void> {
   const worker = cluster.fork()
-  // A message to a worker that has just died fails with EPIPE.
+  // Handle errors, because a message to a worker that has just died fails with EPIPE.
   worker.on('error', console.error)
   const listening = when(worker, 'listening').then(() => true)
   const exited = when(worker, 'exit').then(() => false)

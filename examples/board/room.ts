@@ -22,7 +22,7 @@ export function priceFeed(node: ClusterNode) {
   )
 }
 
-/** Returns a function that gives the events of one visitor, who is online while subscribed. */
+/** Returns a function that streams the events for one visitor, who is online while subscribed. */
 export function visitsOf(node: ClusterNode) {
   const usersByRoom = new Map(Room.options.map((room) => [room, usersOf(node, room)]))
 

@@ -21,7 +21,7 @@ const address = { host: '127.0.0.1', port, portCount: 8 }
 const node = await joinCluster({ cluster: 'board', ...address, maxStallMs: 300_000 })
 const visit = visitsOf(node)
 
-// Messages to a killed instance become dead letters. Its successor fetches them, so ignore those.
+// Ignore the dead letters of a killed instance, because its successor fetches those messages.
 node.deadLetters.subscribe(({ reason }) => {
   if (!reason.startsWith('peer-')) console.warn(`lost: ${reason}`)
 })
@@ -84,7 +84,7 @@ server.listen(Number(process.argv[2] ?? process.env['PORT'] ?? 8080), '127.0.0.1
 
 process.once('SIGTERM', async () => {
   stopping.next()
-  // Running requests need the node, and get a second to finish.
+  // Give running requests a second to finish before the node, which they need, is closed.
   setTimeout(() => server.closeAllConnections(), 1_000)
   await once(server.close(), 'close')
   await node.close()

@@ -8,7 +8,7 @@ export type Line = { id: string | undefined; text: string }
 /** Returns the rooms that the sender of a cookie may read. Use your own sessions here. */
 export type RoomsOf = (cookie: string | undefined) => readonly string[]
 
-/** Returns undefined unless the user may read the room. */
+/** Returns the lines of a room, or undefined if the user may not read it. */
 export function linesOf(
   node: ClusterNode,
   rooms: readonly string[],

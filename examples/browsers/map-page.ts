@@ -11,7 +11,7 @@ export function mapFrom<T>(url: string): Observable<ReadonlyMap<string, T>> {
   }).pipe(
     retry({ delay: 1_000 }),
     scan((former, { isFirst, changes }) => {
-      // A subject may have been cleared while the page was not connected.
+      // Start afresh on each connection, because a subject may have been cleared meanwhile.
       const values = new Map(isFirst ? [] : former)
       for (const change of changes) {
         if (change.type === 'set') values.set(change.subject, change.value)

@@ -29,7 +29,7 @@ class LinesController {
   @Inject(HttpAdapterHost) private readonly http!: HttpAdapterHost
   private readonly stopping = new ReplaySubject<void>()
 
-  /** Nest waits for all connections, so this ends the event streams. Other requests may finish. */
+  /** Ends the event streams, because Nest waits for all connections. Other requests may finish. */
   onModuleDestroy(): void {
     this.stopping.next()
     const server: Server = this.http.httpAdapter.getHttpServer()
@@ -57,7 +57,7 @@ class LinesController {
     const events = lines.pipe(map((data) => ({ data, retry: 500 })))
     const pings = interval(15_000).pipe(map(() => ({ type: 'ping', data: 'ping' })))
 
-    // Nest queues every event for a reader that has stopped.
+    // Disconnect a reader that has stopped, because Nest would queue every event for it.
     let behind = 0
     const dropSlowReader = (): void => {
       behind = socket.writableNeedDrain ? behind + 1 : 0

@@ -6,7 +6,7 @@ import { type Line, type RoomsOf, linesOf } from './lines.ts'
 const UNREAD_BYTES_MAX = 1024 * 1024
 
 function sendLines(response: ServerResponse, lines: Observable<Line>): void {
-  // Without the second header, nginx buffers the events.
+  // Set x-accel-buffering, or nginx would buffer the events.
   response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   response.write('retry: 500\n\n')
   const events = lines.pipe(map((line) => `data: ${JSON.stringify(line)}\n\n`))

@@ -14,7 +14,7 @@ import { type Line, type RoomsOf, linesOf } from './lines.ts'
 
 const UNREAD_BYTES_MAX = 1024 * 1024
 const PING_MS = 15_000
-/** A device that has missed two pings has vanished. */
+/** A device is considered gone after this long without a pong, which is two missed pings. */
 const SILENCE_MS = 40_000
 
 function sendLines(node: ClusterNode, socket: WebSocket, lines: Observable<Line>): void {
@@ -38,7 +38,7 @@ export function serve(node: ClusterNode, roomsOf: RoomsOf, port: number): WebSoc
   const server = new WebSocketServer({ host: '127.0.0.1', port, maxPayload: 4_096 })
   server.on('connection', (socket, { url, headers }) => {
     socket.on('error', () => socket.terminate())
-    // A page of any site can open a WebSocket with the user's cookies.
+    // Check the origin, because any site can open a WebSocket with the user's cookies.
     const isOwnPage = headers.origin === undefined || headers.origin.endsWith(`//${headers.host}`)
     const room = new URLSearchParams(url?.split('?')[1]).get('room')
     const lines = linesOf(node, isOwnPage ? roomsOf(headers.cookie) : [], room)

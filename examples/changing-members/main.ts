@@ -21,7 +21,7 @@ const config = await localConfig('changing-members', 4)
 const folder = await mkdtemp(join(tmpdir(), 'members-'))
 const nodes: ClusterNode[] = []
 
-/** Starts a node with a replica. The `members` of one that joins include itself. */
+/** Starts a node with a replica. A joining node lists itself in `members` too. */
 async function start(pid: number, members: readonly number[]): Promise<Counter> {
   const node = await createNode(config, pid)
   nodes.push(node)

@@ -24,7 +24,7 @@ async function startProcesses(): Promise<void> {
   }
 }
 
-/** Greets the other user of the room, and ends when that one has greeted back. */
+/** Greets the other user of the room, and ends when that user has greeted back. */
 async function runNode(pid: number, configJson: string, user: string, room: string): Promise<void> {
   const node = await createNode(JSON.parse(configJson), pid, { maxStallMs: 300_000 })
   const subject = `rooms.${room}`
@@ -36,7 +36,7 @@ async function runNode(pid: number, configJson: string, user: string, room: stri
   )
   const greeted = firstValueFrom(lines)
 
-  // A node's records arrive in order: whoever sees this user also knows of the listener.
+  // Listen before going online, so that a node that sees this user also knows of the listener.
   const online = of({ room }).pipe(track(node, Online, user))
   online.subscribe()
 

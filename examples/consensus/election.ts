@@ -14,7 +14,7 @@ type Message = t.TypeOf<typeof Message>
 type All = Mailbox<Message, Message>
 type State = { term: number; votedFor: Pid | null }
 
-/** Emits each leader that this node learns of. A leader that is cut off does not notice. */
+/** Emits each leader that this node learns of. A partitioned leader does not step down. */
 export function election(node: Mailbox, disk: Disk) {
   return durableState<State>(node, disk, { term: 0, votedFor: null }).pipe(
     rx.switchMap((state) => roles(typed(withSelf(node), Message), state)),
@@ -34,7 +34,7 @@ function roles(all: All, state: DurableState<State>) {
     )
   }
 
-  // The voter gives one vote in each term, which is on the disk before the candidate hears of it.
+  // The voter grants one vote per term, and saves it before it answers the candidate.
 
   function mayVoteFor(pid: Pid, term: number) {
     const { votedFor } = state.value

@@ -14,7 +14,7 @@ import { twoPhaseCommit } from './two-phase-commit.ts'
 /** `start` is "first" or "second". */
 type Protocol = (node: ClusterNode, disk: string, start: string) => Observable<unknown>
 
-/** In their second start the nodes want something else, but they are bound by what they saved. */
+/** At their second start the nodes propose something else, but their saved state binds them. */
 const PROTOCOLS: Record<string, Protocol> = {
   paxos: (node, disk, start) => paxos(node, disk, of(`${start} wish of node ${node.pid}`)),
   commit: (node, disk, start) =>
@@ -54,7 +54,7 @@ if (pid === undefined) {
   for (const each of Object.keys(PROTOCOLS)) await runTwice(each)
 } else {
   const node = await createNode(JSON.parse(configJson), Number(pid))
-  // The protocols expect to lose messages.
+  // Ignore dead letters, because the protocols tolerate lost messages.
   node.deadLetters.subscribe(() => undefined)
   const results = PROTOCOLS[name]?.(node, disk, start)
   results?.subscribe((result) => process.send?.(result))

@@ -43,7 +43,7 @@ const Message = t.union([
 ])
 type Vote = t.TypeOf<typeof Vote>
 type Message = t.TypeOf<typeof Message>
-/** What a leader's question and its answers have in common. */
+/** The fields that a leader's request and its answers share. */
 type Slot = { ballot: number; index: number }
 type State = { promised: number }
 
@@ -71,13 +71,13 @@ function server(
 
   // The acceptor: one promise covers all indexes.
 
-  /** By index. A later vote replaces an earlier one. */
+  /** This node's votes by index. A later vote replaces an earlier one. */
   const votes = new Map(log.slice(1).map((vote) => [vote.index, vote]))
   let lastVoted = [...votes.keys()].reduce((a, b) => Math.max(a, b), 0)
-  /** Emits when this node hears of a current ballot of another node. */
+  /** Emits when this node receives a current ballot of another node. */
   const rivals = new rx.Subject<void>()
 
-  /** Sends an answer once all that it says is on the disk. */
+  /** Sends an answer once the state and the log are on the disk. */
   function answer(pid: Pid, msg: Message) {
     const flushed = rx.forkJoin([state.save(state.value), log.append([])])
     return flushed.pipe(
@@ -152,7 +152,7 @@ function server(
     return rx.timer(0, periodMs).pipe(rx.map(message), broadcast(), sendTo(all.outbox))
   }
 
-  /** Repeats a question until a majority has answered, and emits those answers. */
+  /** Repeats a request until a majority has answered, and emits those answers. */
   function ask<Answer extends Slot>(
     question: Message & Slot,
     replies: rx.Observable<{ pid: Pid; msg: Answer }>,
@@ -178,7 +178,7 @@ function server(
     )
   }
 
-  /** Settles an index that an earlier leader may have used: with its latest vote, or with null. */
+  /** Decides an index that an earlier leader may have used: with its latest vote, or with null. */
   function recover(ballot: number, index: number) {
     return prepare(ballot, index).pipe(
       rx.map((promises) => promises.flatMap(({ vote }) => vote ?? [])),
@@ -212,7 +212,7 @@ function server(
     return saved.pipe(rx.switchMap(({ promised }) => takeOver(promised)))
   }
 
-  // A rival ends a campaign or a leadership, and restarts the timeout.
+  // A rival's ballot ends this node's campaign or leadership, and restarts the timeout.
   const timeout = rx.defer(() => rx.timer(ELECTION_MS * (1 + Math.random())))
   const candidacy = timeout.pipe(rx.switchMap(campaign))
   const leader = rivals.pipe(

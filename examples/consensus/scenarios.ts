@@ -1,4 +1,4 @@
-/** What `explore` checks of the consensus examples. Each scenario takes the protocol to try. */
+/** The `explore` scenarios for the consensus examples. Each takes the protocol to test. */
 import type { Leadership, Scenario, World } from 'rx-cluster/testing'
 import { oneLeaderPerTerm, registerWorkload } from 'rx-cluster/testing'
 import * as rx from 'rxjs'
@@ -91,7 +91,7 @@ export const commitScenario = (protocol: typeof twoPhaseCommit): Scenario => ({
     world.sometimes('a commit', () => isCommitted)
     if (healedMs === undefined) return
     const allInformed = () => [...agreed].every((pid) => informed.has(pid))
-    // A link that lost a frame while it was connecting tries again after 5 s.
+    // Allow 10 s, because a link that lost a frame while connecting retries only after 5 s.
     world.at(healedMs, () => world.eventually('no node stays blocked', 10_000, allInformed))
   },
 })

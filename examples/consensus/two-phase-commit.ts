@@ -28,7 +28,7 @@ function roles(all: All, state: DurableState<State>, { begin, canCommit }: Trans
   const on = (...names: Message[]) => all.inbox.pipe(rx.filter(({ msg }) => names.includes(msg)))
   const to = (pid: Pid, msg: Message) => ({ pid, msg, ttlMs: TIMEOUT_MS })
 
-  /** The first vote and the first decision stand. Emits that one when it is on the disk. */
+  /** Saves a vote or decision unless one exists. Emits the saved value once it is on the disk. */
   function settle(key: keyof State, wish: Message) {
     const settled = state.value[key] ?? wish
     const saved = state.save({ ...state.value, [key]: settled })
@@ -75,7 +75,7 @@ function roles(all: All, state: DurableState<State>, { begin, canCommit }: Trans
     )
   }
 
-  /** Answers a yes that is late, or from before a restart. Without a decision, abort is safe. */
+  /** Answers a late yes, or one from before a restart. If nothing was decided, abort is safe. */
   function tellDecision(pid: Pid) {
     return settle('decision', 'abort').pipe(rx.map((decision) => to(pid, decision)))
   }

@@ -9,7 +9,7 @@ WORKDIR /app
 COPY package.json package-lock.json rx-cluster-*.tgz ./
 RUN npm ci --omit=dev
 COPY *.js ./
-# A number, so that Kubernetes can verify runAsNonRoot.
+# A numeric user id, so that Kubernetes can verify runAsNonRoot.
 USER 1000:1000
-# Not `npm start`, which does not pass SIGTERM on.
+# Run node directly, because `npm start` does not pass SIGTERM on.
 CMD ["node", "fastify.js"]

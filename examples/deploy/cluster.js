@@ -17,7 +17,7 @@ let isStopping = false
 /** @returns {Promise<boolean>} whether the new worker has joined and listens */
 function start() {
   const worker = cluster.fork()
-  // A message to a worker that has just died fails with EPIPE.
+  // Handle errors, because a message to a worker that has just died fails with EPIPE.
   worker.on('error', console.error)
   const started = new Promise((resolve) => {
     worker.once('exit', () => resolve(false))
@@ -38,7 +38,7 @@ async function add() {
 }
 
 async function reload() {
-  // A worker that is still starting runs the old code too.
+  // Wait for the workers that are still starting, because they run the old code too.
   await Promise.all(starting)
   for (const worker of [...serving]) {
     if (isStopping) return
@@ -47,9 +47,9 @@ async function reload() {
     if (!isReady) return
     const wasServing = serving.delete(worker)
     if (!wasServing) continue
-    // Not worker.kill(), which disconnects first.
+    // Avoid worker.kill(), which would disconnect the worker first.
     worker.process.kill('SIGTERM')
-    // Not once(), which rejects at an error of the worker.
+    // Avoid events.once(), which would reject if the worker emits an error.
     await new Promise((resolve) => worker.once('exit', resolve))
   }
 }

@@ -11,7 +11,7 @@ services:
     command: [node, express.js]
     # Compose mounts the secret with its owner and mode on the host, so this user must own it.
     user: '1000:1000'
-    # Joining ends the process if the members turn it away.
+    # Restart the process, because it exits if the members refuse to let it join.
     restart: unless-stopped
     environment:
       # A running cluster must keep its name: instances with different names never meet.

@@ -14,8 +14,8 @@ module.exports = {
       script: 'express.js',
       exec_mode: 'cluster',
       instances: 4,
-      // Give another cluster on this host its own name, and first ports at least 64 away.
-      // A running cluster must keep its name and CLUSTER_PORT: instances that differ never meet.
+      // Give another cluster on this host its own name, and ports at least 64 away from these. A
+      // running cluster must keep its name and CLUSTER_PORT: instances that differ never meet.
       env: {
         CLUSTER_NAME: 'orders.production',
         CLUSTER_HOST: '127.0.0.1',

@@ -42,7 +42,7 @@ spec:
     spec:
       # Covers preStop, 3 s for HTTP requests, then closeTimeoutMs (5 s) for jobs and messages.
       terminationGracePeriodSeconds: 20
-      # With that of the container, this meets the Pod Security level "restricted".
+      # With the container's securityContext, this meets the Pod Security level "restricted".
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -57,8 +57,9 @@ spec:
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            # The Deployment and its namespace, so that no other one merges with it through a reused
-            # address. A running cluster must keep its name: pods with different names never meet.
+            # Named after the Deployment and its namespace, so that no other cluster merges with it
+            # through a reused address. A running cluster must keep its name: pods with different
+            # names never meet.
             - { name: CLUSTER_NAME, value: 'orders.$(POD_NAMESPACE)' }
             - { name: CLUSTER_DNS, value: 'orders.$(POD_NAMESPACE).svc.cluster.local' }
             # A running cluster must keep its scheme: write tcp if it runs on ZeroMQ.

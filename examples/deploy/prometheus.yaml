@@ -1,5 +1,5 @@
 # Scrapes four workers of pm2 or cluster.js. Do not scrape their shared port: each scrape would
-# reach another worker, and no alert that waits could fire.
+# reach another worker, and no alert with a `for` clause could fire.
 #
 #   prometheus --config.file prometheus.yaml
 rule_files: [alerts.yaml]

@@ -5,12 +5,13 @@ import { serveDashboard } from 'rx-cluster/dashboard'
 import { configFile, ordinalPid } from 'rx-cluster/discovery'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 
-// Process 1 of a container ignores a signal that has no handler, and joining may take a minute.
+// Handle the signal before joining, which may take a minute. Process 1 of a container ignores a
+// signal that has no handler.
 let onSignal = () => process.exit()
 process.once('SIGTERM', () => onSignal())
 
 const { CLUSTER_CONFIG, CLUSTER_PID, HOST, PORT = 8080 } = process.env
-// A replica owns a folder, so its pid is fixed. That of a pod is its ordinal plus 1.
+// A replica owns a folder, so its pid is fixed. A pod's pid is its ordinal plus 1.
 const pid = CLUSTER_PID ? Number(CLUSTER_PID) : ordinalPid()
 const node = await (CLUSTER_CONFIG ? createNode(CLUSTER_CONFIG, pid) : join())
 if (CLUSTER_CONFIG) configFile(CLUSTER_CONFIG).subscribe(node.peers)
@@ -19,7 +20,8 @@ serveDashboard(node, { name: 'store' }).subscribe()
 node.inbox.subscribe()
 logTo(node, { info: console.info, warn: console.warn, error: console.error })
 
-// Used only with an empty folder, to found the group or to find it. Afterwards the log decides.
+// The members are used only with an empty folder, to found or find the group. After that, the log
+// has the membership.
 const listed = (process.env.STORE_MEMBERS ?? '1,2,3').split(',').map(Number)
 const members = [...new Set([...listed, node.pid])]
 const storage = fileStorage(process.env.STORE_DIR ?? `data/${node.pid}`)
@@ -30,7 +32,7 @@ const server = createServer(({ url }, response) => {
     response.setHeader('content-type', 'text/plain; version=0.0.4; charset=utf-8')
     response.end(metricsText(node))
   } else if (url === '/livez' || url === '/readyz') {
-    // A ready replica has a leader. Links to the store's clients must not count.
+    // A replica is ready if it has a leader. `min: 0` ignores the links to the store's clients.
     const state = health(node, { min: 0 })
     response.statusCode = url === '/livez' || state.ready ? 200 : 503
     response.setHeader('content-type', 'application/json').end(JSON.stringify(state))
@@ -54,7 +56,7 @@ function join() {
 /** @param {number} exitCode */
 async function stop(exitCode) {
   process.exitCode = exitCode
-  // A leader hands over first.
+  // Close the node first, which lets a leader transfer its leadership.
   await node.close()
   server.close()
   server.closeAllConnections()
@@ -63,5 +65,5 @@ async function stop(exitCode) {
 }
 
 onSignal = () => stop(0)
-// A replica whose disk has failed needs a restart. The log has the cause.
+// Exit if the replica fails, as after a disk error, so that it is restarted. The log has the cause.
 store.replica.status.subscribe({ error: () => stop(1) })

@@ -1,4 +1,4 @@
-/** Fenced lock: a writer that was stopped for too long is refused by what the lock protects. */
+/** Fenced lock: a resource refuses a writer that was paused until its lock expired. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

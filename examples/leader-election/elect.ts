@@ -8,17 +8,17 @@ const Claim = t.type({ term: t.Int, leads: t.boolean })
 const Yes = t.type({ yes: Claim })
 type Claim = t.TypeOf<typeof Claim>
 
-/** The leader that one node follows, and the newest term that it knows. */
+/** The leader that a node follows, and the newest term that the node knows. */
 export type ElectionState = { readonly leader: Pid | undefined; readonly term: number }
 
-/** Real time and randomness; a simulation passes others. */
+/** The real clock and randomness. A simulation passes its own. */
 const SYSTEM = { random: Math.random, scheduler: rx.asyncScheduler as rx.SchedulerLike }
 
 /**
  * Takes part in an election while it is subscribed to; completes when the node closes.
  *
  * Invariant: a term has at most one leader. A leader renews its claim every `everyMs`, and steps
- * down if no majority answers within `timeoutMs`. A node without a claim for 2 to 3 times
+ * down if no majority answers within `timeoutMs`. A node that receives no claim for 2 to 3 times
  * `timeoutMs` becomes a candidate.
  *
  * Limit: a node that restarts has forgotten its votes. `../consensus/election.ts` keeps them on
@@ -27,7 +27,7 @@ const SYSTEM = { random: Math.random, scheduler: rx.asyncScheduler as rx.Schedul
 export function elect(mailbox: Mailbox, { everyMs = 100, timeoutMs = 300 } = {}, system = SYSTEM) {
   const { scheduler } = system
   return rx.defer((): rx.Observable<ElectionState> => {
-    // The newest term that this node knows. Its vote in that term is given, to a peer or itself.
+    // The newest term that this node knows. It has already voted in that term.
     let term = 0
     const withoutLeader = (): ElectionState => ({ leader: undefined, term })
 
@@ -57,7 +57,7 @@ export function elect(mailbox: Mailbox, { everyMs = 100, timeoutMs = 300 } = {},
       return { leader: claimed.leads ? pid : undefined, term }
     }
 
-    // Without a claim a node becomes a candidate. Random timeouts make two at once unlikely.
+    // A node that gets no claim becomes a candidate. Random timeouts make two at once unlikely.
     const timeout = rx.defer(() => rx.timer(timeoutMs * (2 + system.random()), scheduler))
     const candidacy = timeout.pipe(
       rx.switchMap(campaign),

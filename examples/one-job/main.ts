@@ -22,7 +22,7 @@ function offerToRun(node: ClusterNode) {
   return store.singleton('report', () => job(node), { ttlMs: 3_000 }).pipe(takeUntil(store.closing))
 }
 
-// The first node that has the job is closed after three steps, and another one begins anew.
+// Close the node that runs the job after three steps. Another node then restarts the job.
 const steps = merge(...nodes.map(offerToRun)).pipe(
   take(5),
   tap(({ node, step }) => console.log(`node ${node.pid}: step ${step}`)),

@@ -1,4 +1,4 @@
-/** State machine of one's own: seats are sold on two nodes, and none of them twice. */
+/** Your own state machine: seats are sold on two nodes, and none of them twice. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { localConfig } from '../local-config.ts'
 
 type Order = { readonly seat: string; readonly buyer: string }
 
-/** Who has each seat. A command says what a buyer wants, and its result whether it was sold. */
+/** Maps each seat to its buyer. A command is an order, and its result says whether it succeeded. */
 const seats: StateMachine<Map<string, string>, Order, boolean> = {
   initial: () => new Map(),
   apply: (sold, { seat, buyer }) => {

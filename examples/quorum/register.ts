@@ -3,14 +3,14 @@ import * as t from 'io-ts'
 import { BROADCAST, type Mailbox, decodeMessage, majority, replyWith, sendTo } from 'rx-cluster'
 import * as rx from 'rxjs'
 
-/** The copy of one node. The larger `round` is newer; in the same round, the larger pid `by`. */
+/** One node's copy. The higher `round` is newer, and the writer's pid `by` breaks ties. */
 const Copy = t.type({ round: t.number, by: t.number, value: t.unknown })
 type Copy = t.TypeOf<typeof Copy>
-/** Asks peers to store a copy if it is newer, or with null only for theirs. */
+/** Asks peers for their copy. Unless `copy` is null, they first store it if it is newer. */
 const Query = t.type({ queryId: t.number, copy: t.union([Copy, t.null]) })
 const Answer = t.type({ answerTo: t.number, copy: Copy })
 
-/** Real time and randomness; a simulation passes others. */
+/** The real clock and randomness. A simulation passes its own. */
 const SYSTEM = { random: Math.random, scheduler: rx.asyncScheduler as rx.SchedulerLike }
 
 function newer(a: Copy, b: Copy): Copy {

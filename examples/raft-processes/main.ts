@@ -9,7 +9,7 @@ import { localConfig } from '../local-config.ts'
 import type { Progress } from './node.ts'
 
 const KILLS = 5
-/** In this round, all nodes are killed together. */
+/** The round in which all nodes are killed together. */
 const ROUND_OF_ALL = 3
 
 const total = Number(process.argv[2] ?? 100_000)

@@ -4,7 +4,7 @@ import { createNode } from 'rx-cluster'
 import * as rx from 'rxjs'
 import { raft } from '../raft.ts'
 
-/** What a node reports. `term` is the latest one that it has led. */
+/** What a node reports. `term` is the latest term in which the node was the leader. */
 export type Progress = { pid: number; count: number; checksum: number; term: number }
 
 /** How far the proposals may be ahead of the applied numbers. */
@@ -14,7 +14,7 @@ const NO_OP = 0
 
 const [pid, configJson = '', disk = '', total] = process.argv.slice(2)
 const node = await createNode(JSON.parse(configJson), Number(pid))
-// Raft expects to lose messages.
+// Ignore dead letters, because Raft tolerates lost messages.
 node.deadLetters.subscribe(() => undefined)
 process.once('disconnect', () => process.exit())
 
@@ -23,7 +23,7 @@ const applied = new Set<unknown>()
 let checksum = 0
 let ledTerm = 0
 let lastProposed = 0
-/** True from this node's own no-op until that of the next leader. */
+/** True from the commit of this node's own no-op until the next leader's no-op. */
 let mayPropose = false
 
 function onElected(term: number): void {
@@ -42,7 +42,7 @@ function onCommitted(index: number, term: number, command: unknown): void {
   }
 }
 
-/** Each new leader proposes the numbers that it has not applied, so some are in the log twice. */
+/** Proposes the numbers that are not applied yet. After a new leader, some are in the log twice. */
 function proposeMore(): void {
   while (lastProposed < Math.min(Number(total), applied.size + WINDOW)) {
     lastProposed += 1

@@ -35,13 +35,13 @@ const [registry, api, files] = stores.slice(2) as [Store, Store, Store]
 
 /** Registers an address while it is subscribed to. After a crash it is gone in 2 to 3.5 s. */
 function register(store: Store, name: string, address: string) {
-  // A client of a group that was replaced never works again, so that error must end the process.
+  // Do not retry if the group was replaced, because this client never works again.
   const delay = (error: { code?: string }) =>
     error.code === 'GROUP_REPLACED' ? throwError(() => error) : timer(1_000)
   return store.lease(2_000).pipe(
     switchMap((lease) => store.put(`services/${name}`, address, { lease })),
     tap({ error: console.error }),
-    // A pause or an outage costs the lease, so the service registers again.
+    // Register again if a pause or an outage has ended the lease.
     retry({ delay }),
     takeUntil(store.closing),
   )

@@ -3,7 +3,8 @@
  * Tells a cache when to reload after lost messages.
  *
  * A new instance cannot know what it has missed, so `gapEnds` emits once for each running instance
- * within its first second. It remembers one number for each process that it has ever heard.
+ * within its first second. It remembers one number for each process that has ever sent it a
+ * heartbeat.
  */
 import { defineTopic, listen, publish } from 'rx-cluster'
 import { filter, interval, map, startWith } from 'rxjs'
@@ -12,8 +13,8 @@ import { z } from 'zod'
 const Heartbeats = defineTopic({ name: 'numbered-heartbeats', value: z.number() })
 
 /**
- * Publishes numbered heartbeats, and emits when a process is heard again after a gap.
- * Call it on every instance, before the instance publishes anything else.
+ * Publishes numbered heartbeats, and emits when a process's heartbeats resume after a gap. Call it
+ * on every instance, before the instance publishes anything else.
  *
  * @param {import('rx-cluster').ClusterNode} node
  */
@@ -30,7 +31,7 @@ export function gapEnds(node) {
   return listen(node, Heartbeats, 'beat', { missed: ({ pid }) => lostPids.add(pid) }).pipe(
     filter(({ pid, incarnation, msg }) => {
       const next = nextNumbers.get(incarnation) ?? 0
-      // If a process calls gapEnds twice, only its higher numbers count.
+      // Keep the highest number, in case a process calls gapEnds twice.
       nextNumbers.set(incarnation, Math.max(next, msg + 1))
       return lostPids.delete(pid) || msg > next
     }),

@@ -17,8 +17,8 @@ const Hit = defineRequest({ name: 'hit', request: z.string(), reply: z.number() 
 export type IsAllowed = (key: string, limit: number) => Promise<boolean>
 
 /**
- * Counts the hits of each key at its owner, in windows. If the owner does not answer within
- * `timeoutMs`, this node counts the hit itself. Call this once on every instance.
+ * Counts the hits of each key, per time window, on the node that owns the key. If that node does
+ * not answer within `timeoutMs`, this node counts the hit. Call this once on every instance.
  */
 export function rateLimit(node: ClusterNode, windowMs: number, timeoutMs = 250): IsAllowed {
   const counts = new Map<string, number>()
@@ -34,7 +34,7 @@ export function rateLimit(node: ClusterNode, windowMs: number, timeoutMs = 250):
     .pipe(throttleTime(10_000), takeUntil(node.closing))
     .subscribe((error) => console.warn(`the rate limit is counting locally: ${String(error)}`))
   return async (key, limit) => {
-    // If the owner is lost, `idempotent` takes the hit to the next one, whose count starts anew.
+    // If the owner is lost, `idempotent` retries at the next owner, whose count starts at 0.
     const hits = request(node, oneOf({ key }), Hit, key, { idempotent: true, timeoutMs }).pipe(
       timeout(timeoutMs), // for all attempts together
       map(({ msg }) => msg),

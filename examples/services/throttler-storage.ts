@@ -25,9 +25,9 @@ const Increment = defineRequest({
 })
 
 /**
- * Returns a storage for `@nestjs/throttler`. The owner of each key counts with Nest's own storage,
- * so the limits mean what they do in one process. If the owner does not answer within `timeoutMs`,
- * this node counts the hit itself. Call this once per node:
+ * Returns a storage for `@nestjs/throttler`. The node that owns a key counts its hits in Nest's own
+ * storage, so the limits work as they do in a single process. If the owner does not answer within
+ * `timeoutMs`, this node counts the hit itself. Call this once per node:
  *
  *     ThrottlerModule.forRootAsync({
  *       inject: [CLUSTER_NODE],
@@ -49,7 +49,7 @@ export function throttlerStorage(node: ClusterNode, timeoutMs = 250): ThrottlerS
   return {
     increment(...hit) {
       const [key] = hit
-      // If the owner is lost, `idempotent` takes the hit to the next one, whose count starts anew.
+      // If the owner is lost, `idempotent` retries at the next owner, whose count starts at 0.
       const reply = request(node, oneOf({ key }), Increment, hit, { idempotent: true, timeoutMs })
       const record = reply.pipe(
         timeout(timeoutMs), // for all attempts together

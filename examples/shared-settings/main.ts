@@ -23,7 +23,7 @@ function addWorker(store: SettingsStore) {
   return store.update('settings', (settings) => ({ workers: (settings?.workers ?? 0) + 1 }))
 }
 
-/** Follows the settings until they have the worker of every node. */
+/** Watches the settings until every node has added its worker. */
 async function follow(store: SettingsStore, pid: number): Promise<void> {
   const complete = store.watchMap().pipe(
     map((values) => values.get('settings')?.workers),

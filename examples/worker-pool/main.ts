@@ -7,7 +7,7 @@ import { localConfig } from '../local-config.ts'
 import { Render } from './render.ts'
 
 const WORKER_PIDS = [1, 2]
-/** The frames of each kind of job. */
+/** The number of frames in each kind of job. */
 const SLOW = 50
 const QUICK = 5
 const FAILING = 0
@@ -50,7 +50,7 @@ function remoteCodeOf(error: unknown): string | undefined {
   return cause?.code
 }
 
-/** Runs one job after the other, until all workers are new. */
+/** Runs one job after another, until all workers have been restarted. */
 function repeatJob(frames: number) {
   return defer(() => runJob(frames)).pipe(
     repeat(),
@@ -66,7 +66,7 @@ for await (const percent of iterate(node, oneOf(), Render, 100)) {
   if (percent === 3) break
 }
 
-// Eight jobs at a time: while a worker restarts, they take turns at the other's four slots.
+// Run eight jobs at a time. While one worker restarts, they share the other's four slots.
 const jobs = from([SLOW, SLOW, FAILING, QUICK, QUICK, QUICK, QUICK, QUICK])
 const done = lastValueFrom(jobs.pipe(mergeMap(repeatJob)))
 for (const [pid, worker] of [...workers]) {

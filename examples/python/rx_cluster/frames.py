@@ -81,13 +81,13 @@ class Entry(Record):
 
     @property
     def size(self) -> int:
-        """The bytes that it takes from the credit."""
+        """The bytes of flow-control credit that the entry uses."""
         headers = 2 + len(self.headers) if self.headers else 0
         return ENTRY_BYTES_MIN + (self.re is not None) * 8 + headers + len(self.body or b'')
 
     @property
     def features(self) -> int:
-        """The features that its receiver needs."""
+        """The protocol features that the entry's receiver must support."""
         return bool(self.headers) * HEADERS | self.is_error * ERROR_REPLIES
 
 
@@ -220,7 +220,7 @@ class Reader:
     def entries(self, batch: Record) -> list[Entry]:
         """Reads the entries of a batch. From the first malformed one on, all are malformed."""
         count, size, parts = (self.number('I') for _ in range(3))
-        self.number('B')  # `urgent`: this node sends every acknowledgement at once.
+        self.number('B')  # Skip `urgent`, because this node always acknowledges at once.
         if not 1 <= count <= ENTRIES_MAX or count * ENTRY_BYTES_MIN > size:
             raise FrameError(f'{count} entries do not take {size} bytes')
         if parts > min(count, len(self.parts)):
@@ -292,5 +292,5 @@ def _entries(entries: list[Entry], parts: list[bytes]) -> bytes:
             pieces.append(struct.pack('>H', len(entry.headers)) + entry.headers)
         (parts if separate else pieces).append(entry.body)
     data = b''.join(pieces)
-    urgent = 1  # A caller may wait for the receipt.
+    urgent = 1  # Always set, because a caller may wait for the receipt.
     return struct.pack('>IIIB', len(entries), len(data), len(parts) - before, urgent) + data

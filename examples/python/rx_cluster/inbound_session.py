@@ -13,7 +13,7 @@ REJECTIONS_MAX = 1000
 
 
 def is_error_reply(entry: Entry, msg: Any) -> bool:
-    """Returns whether an entry with the flag of an error has what belongs to it."""
+    """Returns whether an entry that is flagged as an error is a reply with code and message."""
     is_map = entry.re is not None and isinstance(msg, dict)
     return is_map and all(isinstance(msg.get(key), str) for key in ('code', 'message'))
 

@@ -7,7 +7,7 @@ from typing import Any, Callable, Iterator
 
 from .inbound_session import InboundSession
 
-SIGNAL_CHECK_S = 0.5  # Python runs no handler of a signal that came just before an endless wait
+SIGNAL_CHECK_S = 0.5  # an endless wait would miss a signal that arrived just before it
 
 
 @dataclass(frozen=True)
@@ -20,7 +20,7 @@ class Envelope:
     re: int | None
     msg: Any
     headers: dict[str, str]
-    """Texts that its sender added; often empty."""
+    """The text headers that the sender added; often empty."""
     error: dict[str, str] | None
     """`code` and `message`, if the handler of a request has failed; then `msg` is None."""
 

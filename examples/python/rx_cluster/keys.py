@@ -29,7 +29,7 @@ class Keys:
         self._peers = {pid: [z85.decode(key) for key in keys] for pid, keys in public_keys.items()}
 
     def of(self, pid: int) -> list[bytes]:
-        """Returns the public keys of a peer; none for another node."""
+        """Returns the public keys of a peer; none for an unknown pid."""
         return self._peers.get(pid, [])
 
     def secure_listener(self, context: zmq.Context, router: Any, domain: str) -> Any:
@@ -39,13 +39,13 @@ class Keys:
         authenticator.configure_curve_callback(domain, self)
         router.curve_server = 1
         router.curve_secretkey = self._secret_text
-        # Without a domain ZAP is not asked; if it is not enforced, all may connect without answer.
+        # Set and enforce a ZAP domain, or ZeroMQ would accept connections without authentication.
         router.zap_domain = domain.encode()
         router.setsockopt(zmq.ZAP_ENFORCE_DOMAIN, 1)
         return authenticator
 
     def secure_caller(self, dealer: Any, pid: int, attempt: int) -> bytes:
-        """Lets a DEALER connect to a peer only; returns which of its keys this attempt tries."""
+        """Makes a DEALER verify its peer; returns the peer's key that this attempt expects."""
         server_keys = self.of(pid)
         dealer.curve_publickey, dealer.curve_secretkey = self._public_text, self._secret_text
         server_key = server_keys[attempt % len(server_keys)]
@@ -53,7 +53,7 @@ class Keys:
         return server_key
 
     def callback(self, domain: str, key: bytes) -> bool:
-        """Returns whether the holder of a public key may connect: ZAP asks it."""
+        """Returns whether the holder of a public key may connect; ZAP calls this."""
         return any(z85.decode(key) in keys for keys in self._peers.values())
 
     def prove(self, offer: Record, cluster: str, challenge: Record) -> Record:

@@ -39,8 +39,8 @@ class Link:
         self._token = 0
         self._pinged_at = 0.0
         self._attempts = 0
-        self._challenge: Record | None = None  # of this connection, where nodes have keys
-        self._server_key = b''  # that CURVE has proven
+        self._challenge: Record | None = None  # this connection's CHALLENGE, if there are keys
+        self._server_key = b''  # the peer's key, which CURVE verifies
 
     def due(self) -> float:
         """Returns the time of the next `tick`."""
@@ -61,7 +61,7 @@ class Link:
         while (batch := self.session.next_batch()) is not None:
             self._send('data', batches=[batch])
         if self.session.wants_ping and not self._token and self._dealer is not None:
-            self._ping(now)  # behind the entries that were sent again
+            self._ping(now)  # after the entries that were resent
         self.emit_results()
 
     def emit_results(self) -> None:
@@ -108,7 +108,7 @@ class Link:
     def _connect(self, now: float) -> None:
         self._dealer = self.node.socket(zmq.DEALER)
         self._dealer.setsockopt(zmq.RECONNECT_IVL, RECONNECT_NEVER_MS)
-        # Who could guess it would speak for this node once the connection is broken.
+        # Use a random identity. Anyone who guessed it could impersonate this node after a break.
         self._dealer.setsockopt_string(zmq.IDENTITY, secrets.token_urlsafe(16))
         if self.node.keys is not None:
             self._server_key = self.node.keys.secure_caller(self._dealer, self.pid, self._attempts)

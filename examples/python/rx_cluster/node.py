@@ -30,8 +30,8 @@ QUEUE_MAX = 100_000
 EPOCH_LEAP_MAX = 2**20
 UNKNOWN_INCARNATION = bytes(8)
 READ_MAX = 256
-# They bound what peers make this node hold that never read, never finish the handshake or send
-# parts without end. With ROUTER_MANDATORY an answer to a lost connection is an error.
+# These options limit the memory for peers that never read, never finish the handshake or send
+# endless parts. With ROUTER_MANDATORY, sending to a lost connection raises an error.
 ROUTER_OPTIONS = {zmq.ROUTER_MANDATORY: 1, zmq.SNDHWM: 4096,
                   zmq.MAXMSGSIZE: MESSAGE_BYTES_MAX + 2**20, zmq.HANDSHAKE_IVL: 2000}
 LOOPBACK = regex.compile(r'ipc://|tcp://(127\.|localhost:|\[::1\]:)')
@@ -241,19 +241,19 @@ class Node:
                 self._send(connection, 'pong', token=frame.token)
 
     def _send(self, connection: bytes, name: str, **fields: Any) -> None:
-        """Sends a frame. What a caller does not read is lost: its PING finds out."""
+        """Sends a frame. If the caller does not read, it is dropped; a PING detects the loss."""
         with contextlib.suppress(zmq.ZMQError):
             self._router.send_multipart([connection, *frames.encode(name, **fields)], zmq.NOBLOCK)
 
     def _send_reports(self, connection: bytes, name: str, sessions: list[InboundSession]) -> None:
-        """Sends the reports of sessions, in as many frames as they need; no frame for none."""
+        """Sends the reports of sessions, in as many frames as they need."""
         for at in range(0, len(sessions), REPORTS_MAX):
             reports = [one.report() for one in sessions[at:at + REPORTS_MAX]]
             self._send(connection, name, reports=reports)
 
     def _refuse(self, connection: bytes, nonce: int, pids: list[int], reason: str,
                 detail: str) -> None:
-        """Refuses these nodes of a caller, or all for none."""
+        """Refuses these pids of a caller, or all of its pids if the list is empty."""
         if reason == 'wrong-version':
             self._send(connection, reason, nonce=0, all=frames.ALL, reason=frames.WRONG_VERSION,
                        detail=detail, flags=0)

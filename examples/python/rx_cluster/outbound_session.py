@@ -8,7 +8,7 @@ from .frames import ENTRIES_MAX, FEATURES, REFUSALS, REJECTIONS, Entry, Record, 
 
 NEW, REQUESTED, REFUSED, ESTABLISHED = 'new', 'requested', 'refused', 'established'
 FRAME_BYTES = 64 * 1024
-# The last rewind for a gap: ended by a PONG, or not yet, with a PING in flight or without.
+# The state of a resend after a gap: none, resent, or resent with a PING awaiting its PONG.
 NO_REWIND, REWOUND, PROBED = 'none', 'rewound', 'probed'
 
 
@@ -19,7 +19,7 @@ class Delivery:
     entry: Entry
     on_result: Callable[[str | None, str, str], None]
     values: int
-    """The keys and values of its message."""
+    """The number of keys and values in the message."""
     sequence: int = 0
 
 
@@ -46,7 +46,7 @@ class OutboundSession:
 
     @property
     def wants_ping(self) -> bool:
-        """Whether a PING must measure when the frames before a rewind have passed."""
+        """Whether a PING is needed to learn when the frames from before a rewind have arrived."""
         return self._gap == REWOUND
 
     def offer(self, nonce: int) -> Record:
@@ -65,7 +65,7 @@ class OutboundSession:
         if receiver != self.receiver or report.settled < self.settled:
             self._fail_unacknowledged('peer-restarted', 'unknown')
             if report.received > 0:
-                # An earlier process is back: only a new epoch has a record that begins at 0.
+                # An earlier receiver is back with its old count, so start a new epoch from 0.
                 self._next_epoch()
                 return False
             self._reset_sequence(receiver)
@@ -150,7 +150,7 @@ class OutboundSession:
     def _next_delivery(self) -> Delivery | None:
         """Takes what is to be sent next. A reply overtakes queued entries without credit."""
         if self.to_resend:
-            # It had credit when it was numbered, and replies behind it wait for it.
+            # Use the reply credit: this entry once had credit, and replies wait behind it.
             fits = self._fits(self.to_resend[0].entry, self.reply_credit)
             return self.to_resend.popleft() if fits else None
         while self.queue and (why := self._unacceptable(self.queue[0])) is not None:
@@ -170,11 +170,11 @@ class OutboundSession:
         return delivery
 
     def _fits(self, entry: Entry, credit: int) -> bool:
-        """Returns whether credit is left; while nothing is unacknowledged, any entry has it."""
+        """Returns whether the credit allows an entry; any size fits if nothing is in flight."""
         return self.unacked_bytes + entry.size <= credit or bool(credit and not self.sent)
 
     def _unacceptable(self, delivery: Delivery) -> tuple[str, str, str] | None:
-        """Returns reason, outcome and detail of what the receiver would reject."""
+        """Returns reason, outcome and detail if the receiver would reject the entry."""
         size, entry = len(delivery.entry.body), delivery.entry
         if size > self.max_message_bytes:
             why = 'too-large', f'{size} bytes; the receiver accepts {self.max_message_bytes}'
