@@ -23,6 +23,8 @@ export class FaultInjector implements Search {
   readonly #damagedDisks: DamagedDisks
   /** Processes that may have stopped working because a disk sync failed. */
   readonly #failedDisks = new Set<Pid>()
+  /** Processes whose disk has a size limit, which no `room` or `heal` has ended yet. */
+  readonly #smallDisks = new Set<Pid>()
   /** Processes that were restarted after their exit. */
   readonly #restarted = new Set<Pid>()
   /** Processes that stay down for the rest of the run. */
@@ -73,12 +75,15 @@ export class FaultInjector implements Search {
         world.inject(fault)
         return
       case 'heal':
-        if (this.#isFaulty) world.inject(fault)
+        if (this.#isFaulty || this.#smallDisks.size > 0) world.inject(fault)
         this.#isFaulty = false
+        this.#smallDisks.clear()
         return
       case 'disk':
         if (!this.#damagedDisks.allows(fault, world.alive(fault.pid))) return
         if (fault.action === 'fail') this.#failedDisks.add(fault.pid)
+        if (fault.action === 'size') this.#smallDisks.add(fault.pid)
+        if (fault.action === 'room') this.#smallDisks.delete(fault.pid)
         this.#isFaulty ||= ['slow', 'stall', 'full'].includes(fault.action)
         world.inject(fault)
         return
