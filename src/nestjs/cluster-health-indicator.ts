@@ -36,9 +36,11 @@ const PING_OPTIONS = {
   required: SERVICE,
   optional: { timeoutMs: integerFrom({ min: 1, max: TIMER_MS_MAX }) },
 }
-/** A new node waits up to a second for the offers of a silent peer. */
+/**
+ * The default ping timeout. It allows for the second that a new node may wait for a silent peer.
+ */
 const TIMEOUT_MS = 2_000
-/** The next instance is asked after this long, so that a healthy service usually gets one ping. */
+/** Delay before pinging the next instance, so that a healthy service usually gets one ping. */
 const STAGGER_MS = 50
 
 /**
@@ -81,14 +83,15 @@ export class ClusterHealthIndicator {
     return resultOf(key, { status: details.ready ? 'up' : 'down', ...details })
   }
 
-  /** Emits why the service is down, or undefined. */
+  /** Emits why the service is down, or undefined if it is up. */
   #ping(service: string, timeoutMs: number = TIMEOUT_MS): Observable<string | undefined> {
     const node = this.#node
     const defined = defineService(service)
     const { calls } = flowOf('pingCheck', node)
     const value = JSON.stringify({ pattern: PING } satisfies Packet)
     let problem = `node ${node.pid} is closed`
-    // By pid: an answer through `oneOf` would improve the reputation of a failing instance.
+    // Ping by pid: an answer through `oneOf` would make the load balancer favour a failing
+    // instance.
     const ask = (target: Pid, index: number, { length }: readonly Pid[]): Observable<unknown> =>
       timer(index * Math.min(STAGGER_MS, timeoutMs / 2 / length), defaultScheduler).pipe(
         switchMap(() => {
@@ -116,7 +119,7 @@ export class ClusterHealthIndicator {
   }
 }
 
-// The library is compiled without decorators.
+// Apply `@Inject` by hand, because the library is compiled without decorators.
 Inject(CLUSTER_NODE)(ClusterHealthIndicator, undefined, 0)
 
 function resultOf<Key extends string, const Result>(key: Key, result: Result): Record<Key, Result> {

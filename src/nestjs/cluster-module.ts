@@ -159,8 +159,9 @@ function moduleOf(
 class ClusterDrainModule {}
 
 /**
- * On a signal, and in a hybrid application, Nest closes its servers only after `onModuleDestroy`,
- * where providers close their databases. This module drains the servers before any such hook.
+ * Returns a module that drains the servers before any other `onModuleDestroy` hook, where providers
+ * close their databases. On a signal or in a hybrid application, Nest closes servers only after
+ * those hooks.
  */
 function drainModule(nodeToken: InjectionToken): DynamicModule {
   const useFactory = (node: object, modules: ModulesContainer): OnModuleDestroy => {
@@ -176,9 +177,9 @@ function drainModule(nodeToken: InjectionToken): DynamicModule {
 }
 
 /**
- * Makes Nest call the hooks of the drain module first, and those of `ClusterModule` last. From
- * version 11 on, Nest begins at the smallest distance from the root, and gives global modules the
- * largest. Nest 10 begins at the largest, and treats global modules like all others.
+ * Makes Nest call the drain module's shutdown hooks first, and `ClusterModule`'s last. Nest orders
+ * modules by distance from the root. Nest 11 and later start at the smallest, and give global
+ * modules the largest. Nest 10 starts at the largest, and does not treat global modules specially.
  */
 function orderShutdown(modules: ModulesContainer): void {
   const all = [...modules.values()]

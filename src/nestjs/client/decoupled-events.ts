@@ -1,4 +1,4 @@
-/** Stands in for a broker: takes an event from its sender, and answers for it from then on. */
+/** Acts as the broker of a decoupled client: queues its events, and then delivers them. */
 import { Logger } from '@nestjs/common'
 import {
   type Observable,
@@ -30,30 +30,38 @@ import { defineService } from '../shared/service.ts'
 import { DroppedEvents } from './dropped-events.ts'
 import { type ParkedEvents, NO_ROOM } from './parked-events.ts'
 
-/** How often a slowed sender or a close looks at the instances: too short for anyone to notice. */
+/**
+ * How often a blocked `emit` or a `close` polls the instances. The delay is too short to notice.
+ */
 const POLL_MS = 20
-/** More events on their way outlive a collection of young garbage, and cost a third more. */
+/**
+ * Maximum number of queued events. More would survive a young-generation GC, and cost a third more.
+ */
 const WINDOW = 512
-/** Longer than a round trip or a collection of garbage. */
+/**
+ * The time without progress after which delivery counts as stuck. It is longer than a round trip or
+ * a GC pause.
+ */
 const STUCK_MS = 200
 /**
- * As many as the confirmations that a node reads in one turn of the event loop: see `TimeSlicer`.
+ * The number of events to queue before yielding to the event loop. It matches the number of
+ * confirmations that a node reads per turn: see `TimeSlicer`.
  */
 const EVENTS_PER_TURN = 64
 
 interface Event {
   readonly bytes: number
   readonly meter: CallMeter
-  /** False while its `emit` waits for room. */
+  /** False while the event's `emit` waits for room in the queue. */
   isQueued: boolean
   readonly startMs: number
-  /** Delivers the event, and counts its outcome. */
+  /** Delivers the event, and records the outcome in its meter. */
   readonly send: (startMs: number) => Promise<void>
 }
 
 /**
- * The events that wait at stuck instances while another is free. They do not count toward the
- * window, because they would otherwise hold up later events (head-of-line blocking).
+ * The events that wait at stuck instances while another instance is free. They do not count toward
+ * `WINDOW`, because they would otherwise hold up later events (head-of-line blocking).
  */
 interface BlockedEvents {
   readonly stuck: ReadonlySet<Pid>
@@ -73,18 +81,18 @@ export class DecoupledEvents {
   readonly #parked: ParkedEvents | undefined
   readonly #dropped: DroppedEvents
   readonly #pending = new ChurnSet<Event>()
-  /** The pending events whose `emit` waits for room. */
+  /** The events whose `emit` waits for room in the queue (backpressure). */
   readonly #slowed = new RingQueue<readonly [Event, Context, complete: () => void]>()
-  /** The size of the other pending events. */
+  /** The size of the queued events. */
   #bytes = 0
   #blocked: BlockedEvents | undefined
   #count = 0
   #turn = Promise.resolve()
-  /** The polls since an event has last ended. */
+  /** The number of polls since an event last succeeded or failed. */
   #quietPolls = 0
   #polling = Subscription.EMPTY
   #hasWarned = false
-  /** Open until each reachable peer has sent its offers, which a busy one does late. */
+  /** Open until every reachable peer has announced its services. A busy peer does so late. */
   readonly #syncing: Subscription
 
   constructor(node: ClusterNode, service: string, window: EventWindow, parked?: ParkedEvents) {
@@ -110,12 +118,14 @@ export class DecoupledEvents {
     this.#pending.add(event)
     if (!isDirect) return promiseOf({ subscribe: ({ complete }) => this.#slow(event, complete) })
     this.#admit(event)
-    // A loop that awaits its events must let them leave, and their confirmations arrive.
+    // Yield regularly, so that a loop of awaited emits lets events leave and confirmations arrive.
     if (++this.#count % EVENTS_PER_TURN === 0) this.#turn = this.#nextTurn()
     return this.#turn
   }
 
-  /** Completes when the present events have ended. It drops those whose instances are lost. */
+  /**
+   * Completes when the currently pending events have ended. Drops events whose instances are lost.
+   */
   readonly flush: Observable<unknown> = defer(() => {
     const events = new Set(this.#pending)
     return interval(POLL_MS, this.#flow.mesh.environment.scheduler).pipe(
@@ -133,7 +143,9 @@ export class DecoupledEvents {
     return this.#pending.size - this.#slowed.length
   }
 
-  /** The instances that new events should pass, for as long as another one answers. */
+  /**
+   * The stuck instances, which new events should avoid. Undefined unless another instance answers.
+   */
   get stuckInstances(): ReadonlySet<Pid> | undefined {
     return this.#blocked?.free.some((pid) => this.#answers(pid)) ? this.#blocked.stuck : undefined
   }
@@ -149,11 +161,14 @@ export class DecoupledEvents {
   get #hasRoom(): boolean {
     const count = this.queued - (this.#blocked?.events.size ?? 0)
     const bytes = this.#bytes - (this.#blocked?.bytes ?? 0)
-    // A link takes seconds to notice a frozen instance, and its sender need not wait for that.
+    // When stuck, ignore `WINDOW`, so that `emit` does not wait the seconds that a link needs to
+    // detect a frozen instance.
     return (count < WINDOW || this.#isStuck) && bytes < this.#bytesMax
   }
 
-  /** Undefined while this node cannot tell, because it has just started or woken. */
+  /**
+   * The service's instances. Undefined while unknown, as just after this node's start or a stall.
+   */
   get #instances(): readonly Pid[] | undefined {
     if (!this.#syncing.closed || this.#flow.mesh.clock.expectsPeersBack) return undefined
     let found: readonly Pid[] | undefined
@@ -190,17 +205,21 @@ export class DecoupledEvents {
     })
   }
 
-  /** A burst can fill the window at a frozen instance before the balancer notices its silence. */
+  /**
+   * Detects events blocked at stuck instances. A burst can fill the window at a frozen instance
+   * before the load balancer notices.
+   */
   #findBlocked(): BlockedEvents | undefined {
     const nowMs = this.#flow.mesh.environment.monotonicMs()
-    // Through the rest of the window, a few events may still trickle to another instance.
+    // Also treat a silent instance as stuck while a few events still trickle to another instance.
     const stuck = this.#window.takers(
       ({ placement }) => this.#isStuck || (placement?.offer.silenceMs(nowMs) ?? 0) >= STUCK_MS,
     )
     if (stuck.size === 0) return undefined
     const free = this.#instances?.filter((pid) => !stuck.has(pid) && this.#answers(pid)) ?? []
     if (free.length === 0) return undefined
-    // Later events can move, so the window applies to them again.
+    // Reset the stuck timer, so that `WINDOW` applies again: later events can go to a free
+    // instance.
     this.#quietPolls = 0
     const events = new Set([...this.#pending].filter(({ isQueued }) => isQueued))
     return { stuck, free, events, bytes: this.#bytes }
@@ -212,7 +231,11 @@ export class DecoupledEvents {
     if (this.#blocked.events.size === 0) this.#blocked = undefined
   }
 
-  /** Handlers that await their events may be what the service waits for, directly or through others. */
+  /**
+   * Returns whether waiting for room could deadlock, and warns once if so. Local handlers may be
+   * awaiting their own `emit`, while the target service waits for those handlers, directly or
+   * through other services.
+   */
   #mayBeCircle(): boolean {
     if (!this.#isStuck || ![...usersOf(this.#node).queues].some(({ isFull }) => isFull))
       return false
@@ -258,7 +281,10 @@ export class DecoupledEvents {
     })
   }
 
-  /** An instance that is only busy is awaited until it counts as lost, which ends its offer. */
+  /**
+   * Fails the events whose instances are lost. A merely busy instance is awaited until it is
+   * declared lost.
+   */
   #dropStranded(): void {
     const { peers } = this.#flow.mesh
     const living = this.#instances?.filter((pid) => this.#answers(pid) || peers.get(pid)?.wasSilent)
@@ -266,7 +292,7 @@ export class DecoupledEvents {
     const isStranded = ({ attempts }: Sending): boolean => {
       const taker = attempts?.latest?.takenBy
       if (taker === undefined) return living.length === 0
-      // One that drains has no offer, and still takes the events that it has received.
+      // A draining instance no longer offers the service, but still accepts events it has received.
       return !living.includes(taker.pid) && !this.#answers(taker.pid)
     }
     for (const { sender } of this.#window.withdraw(isStranded))
@@ -274,7 +300,9 @@ export class DecoupledEvents {
   }
 }
 
-/** The errors of a stream give advice that does not fit a Nest service. */
+/**
+ * Describes why an event was dropped, without the advice of stream errors, which does not fit Nest.
+ */
 function reasonOf(error: unknown): string {
   if (isClusterError(error, 'NOT_SERVED')) return 'it has no reachable instance'
   const doubt = isClusterError(error, 'PEER_DOWN') ? ' (the handler may have run)' : ''

@@ -4,17 +4,17 @@ import { Subscription } from 'rxjs'
 import { countIn } from '../../common/base/count-in.ts'
 import type { Flow } from '../../services/flow/flow.ts'
 
-/** Drops within this time share one line of the log. */
+/** Drops within this time share one log line. */
 const REPORT_MS = 1_000
 
-/** Sums the drops of one service by their reason. */
+/** Counts the dropped events of one service by reason. */
 export class DroppedEvents {
   readonly #flow: Flow
   readonly #receiver: string
   readonly #counts = new Map<string, number>()
   #report = Subscription.EMPTY
 
-  /** @param receiver what follows "dropped 2 events for" */
+  /** @param receiver the text after "dropped 2 events for" in the log line */
   constructor(flow: Flow, receiver: string) {
     this.#flow = flow
     this.#receiver = receiver
@@ -23,7 +23,7 @@ export class DroppedEvents {
   add(reason: string): void {
     countIn(this.#counts, reason, 1)
     const { environment } = this.#flow.mesh
-    // The process may end as soon as its node has closed.
+    // Log without delay once the node has closed, because the process may exit.
     if (this.#flow.isEnded) environment.microtask(() => this.log())
     else if (this.#report.closed)
       this.#report = environment.scheduler.schedule(() => this.log(), REPORT_MS)

@@ -6,13 +6,13 @@ const REMEMBERED_MAX = 65_536
 const HASHED_LENGTH = 1_024
 
 /**
- * Recognises the retry of a request that was too late, which Nest shows to a client as a new call.
- * A request that is mistaken for a retry only waits behind the others of an overloaded service.
+ * Recognises the retry of a request that was shed or timed out, since Nest presents a retry as a
+ * new call. A false positive only waits behind other requests at an overloaded service.
  */
 export class LateRequests {
   readonly #hashes = new Set<number>()
 
-  /** Returns the history of a request that begins. */
+  /** Returns the retry history for a new request. */
   historyOf(text: string): History {
     return { wasTooLate: this.#hashes.size > 0 && this.#hashes.delete(hashOf(text)) }
   }

@@ -1,13 +1,13 @@
 /**
- * With `maxStallMs`, events are parked: they wait for a silent instance for as long as
- * `OfflineQueues` keeps its messages.
+ * With `maxStallMs`, events for a silent instance are parked (held back) for as long as
+ * `OfflineQueues` keeps that instance's messages.
  *
- * Nothing is parked before a loss. Then the events on their way are withdrawn together, because
- * each would time out at its own time, and later ones could pass it. An event that has left may
- * have run, so it is repeated only to the same process, which recognises it: see `TakenEvents`.
+ * Parking begins when an instance is lost. All events in flight are then withdrawn together: if
+ * they timed out one by one, later events could overtake them. An event that was already sent may
+ * have run, so it is resent only to the same process, which deduplicates it: see `TakenEvents`.
  *
- * If the client is not decoupled and another instance is healthy, such an event fails with
- * `PEER_DOWN`.
+ * If the client is not decoupled and another instance is healthy, an already sent event fails with
+ * `PEER_DOWN` instead.
  */
 import { Subscription } from 'rxjs'
 import { promiseOf } from '../../common/base/promise-of.ts'
@@ -37,45 +37,48 @@ import {
 import { RouteWatch } from '../shared/route-watch.ts'
 import { DroppedEvents } from './dropped-events.ts'
 
-/** Why an event beyond the bound is dropped. */
+/** The error for an event that is dropped because the buffer is full. */
 export const NO_ROOM = { code: 'OVERLOADED', message: 'topicBufBytes is used up' }
 
-/** What parked events need of their client. */
+/** What `ParkedEvents` needs from its client. */
 export interface ParkingClient {
   readonly watch: RouteWatch
-  /** Those of each service. */
+  /** One entry per service. */
   readonly all: ParkedEvents[]
   readonly isDecoupled: boolean
-  /** Makes a close wait for an event until the subscription ends. */
+  /** Makes `close` wait until `sent` is unsubscribed. */
   readonly track: (sent: Subscription) => void
 }
 
 interface Event extends Sending {
   readonly id: number
-  /** Undefined if any instance may take it. */
+  /** Undefined if any instance may take the event. */
   readonly pattern: string | undefined
   readonly bytes: number
   readonly startMs: number
   readonly attempts: Attempts
   readonly context: Context
-  /** Undefined once its `emit` has completed, from when on the event counts toward the bound. */
+  /**
+   * Receives the result for `emit`. Undefined once `emit` has completed; the event then counts
+   * toward `topicBufBytes`.
+   */
   emitter: Sending['sender'] | undefined
-  /** Open while it is on its way again without an emitter. */
+  /** Open while the event is being resent after its `emit` has completed. */
   resent: Subscription | undefined
 }
 
-/** Events that wait for the same process, or for any with the same pattern. It is never empty. */
+/** A non-empty group of events that wait for the same process, or for any with the same pattern. */
 interface Lane {
   readonly awaited: Event[]
-  /** Those whose `emit` has completed. */
+  /** The events whose `emit` has completed. */
   readonly kept: Event[]
 }
 
-/** The events of one client for one service. */
+/** Parks and resends the events of one client for one service. */
 export class ParkedEvents {
   readonly #flow: Flow
   readonly #service: string
-  /** What follows the id in the JSON of each event. */
+  /** The JSON text that follows each event's id. */
   readonly #suffix: string
   readonly #window: EventWindow
   readonly #parking: ParkingClient
@@ -84,10 +87,12 @@ export class ParkedEvents {
   #lastId = 0
   #keptBytes = 0
   #isReviewDue = false
-  /** Whether a failure has withdrawn the other events since the last review. */
+  /**
+   * Whether a failure has already recalled the other events in flight since `#reviewSoon` last ran.
+   */
   #hasWithdrawn = false
 
-  /** @param from names this sender in the whole cluster */
+  /** @param from identifies this sender across the cluster */
   constructor(
     flow: Flow,
     service: string,
@@ -104,19 +109,19 @@ export class ParkedEvents {
     this.#dropped = new DroppedEvents(flow, `the silent service "${service}"`)
   }
 
-  /** The size of the events for which no sender waits. */
+  /** The size of the events whose `emit` has completed. */
   get keptBytes(): number {
     return this.#keptBytes
   }
 
-  /** Returns the JSON with which the next event would leave. */
+  /** Adds the next event id and the sender's name to an event's JSON. */
   numbered(text: string): string {
     return `${text.slice(0, -1)},"id":${this.#lastId + 1}${this.#suffix}`
   }
 
   /**
-   * Resolves once an instance has taken the event, or once it waits for a silent one. The meter
-   * gets its final outcome.
+   * Resolves once an instance has accepted the event, or it is parked for a silent instance. The
+   * meter records the final outcome.
    */
   send(
     { pattern, text }: Pick<Event, 'pattern'> & { readonly text: string },
@@ -133,7 +138,7 @@ export class ParkedEvents {
       bytes: text.length + EVENT_BYTES,
       startMs,
       attempts,
-      // Only the span of a repeat needs the context of its `emit`.
+      // Capture the async context only when tracing, for the span of a resend.
       context: OPERATIONS.request.hasSubscribers ? currentContext() : ANY_CONTEXT,
       call: callOf(numbered, attempts),
       meter,
@@ -147,7 +152,7 @@ export class ParkedEvents {
     return sent
   }
 
-  /** The routes, or the reach of an instance, may have changed. */
+  /** Call this when the routes or an instance's reachability may have changed. */
   changed(): void {
     if (this.#parking.watch.hasAbsent) this.#withdraw((event) => this.#isAbsent(event))
     if (this.#lanes.size > 0) this.#reviewSoon()
@@ -161,8 +166,9 @@ export class ParkedEvents {
   }
 
   /**
-   * Returns whether a new event could pass parked ones. It does not queue behind events that stay
-   * parked for another instance, because a later request would then pass it.
+   * Returns whether a new event must be parked, so that it does not overtake parked events. It does
+   * not queue behind events that remain parked for another instance, because a later request would
+   * then overtake it.
    */
   #mustQueue(event: Event): boolean {
     if (this.#lanes.size === 0) return false
@@ -190,7 +196,7 @@ export class ParkedEvents {
     const reach = this.#reachOf(event)
     const isReceipt = event.emitter !== undefined && !this.#parking.isDecoupled
     if (reach !== 'silent' || !isReceipt) return reach !== 'gone'
-    // Beside a healthy instance, `emit` is a receipt, and its caller may try again.
+    // If another instance is healthy, fail rather than wait: the caller of `emit` can retry.
     return this.#parking.watch.reachOf(this.#service, event.pattern) !== 'up'
   }
 
@@ -198,7 +204,7 @@ export class ParkedEvents {
     const isUnserved = isClusterError(error, 'NOT_SERVED') && providerOf(event) === undefined
     const isLoss = isUnserved || isClusterError(error, 'PEER_DOWN')
     if (!isLoss || !this.#mayWait(event)) return this.#end(event, error)
-    // One pass serves all events that fail together.
+    // Recall the other events in flight only once, even if many events fail together.
     const isFirst = !this.#hasWithdrawn
     this.#hasWithdrawn = true
     this.#park(event)
@@ -228,7 +234,10 @@ export class ParkedEvents {
     this.#reviewSoon()
   }
 
-  /** In a task of its own, where the router sends calls by pid and to any instance in one order. */
+  /**
+   * Schedules a task that resends the parked events that can leave. Within that task, the router
+   * keeps calls by pid and load-balanced calls in order.
+   */
   #reviewSoon(): void {
     if (this.#isReviewDue) return
     this.#isReviewDue = true
@@ -247,7 +256,10 @@ export class ParkedEvents {
     })
   }
 
-  /** Completes the emits of a lane, so that no sender and no close waits for a silent instance. */
+  /**
+   * Completes the pending `emit` calls of a lane, so that no sender or `close` waits for a silent
+   * instance.
+   */
   #keep(key: string, { awaited, kept }: Lane): void {
     for (const event of awaited.splice(0).sort(byId)) {
       if (!this.#mayWait(event)) {
@@ -289,7 +301,10 @@ export class ParkedEvents {
   }
 }
 
-/** Returns undefined unless the node keeps the messages of a process that stalls. */
+/**
+ * Sets up event parking for a client. Returns undefined unless the node keeps messages for stalled
+ * peers (`maxStallMs`).
+ */
 export function parkingClientOf(
   node: ClusterNode,
   isDecoupled: boolean,
@@ -303,12 +318,12 @@ export function parkingClientOf(
     onChanged: () => all.forEach((parked) => parked.changed()),
     onEnded: (error) => all.forEach((parked) => parked.close(error)),
   })
-  // The first event may come when its service is silent already.
+  // Watch the routes from the start: a service may already be silent at the first event.
   watch.follow()
   return { watch, all, isDecoupled, track }
 }
 
-/** Returns the error of an event whose instance has not come back. */
+/** Returns the error for an event that was sent to an instance that never came back. */
 export function mayHaveTaken({ pid }: RecordOwner): Error {
   return withoutStack('PEER_DOWN', `peer ${pid} was lost, and may have taken the event`)
 }

@@ -1,4 +1,4 @@
-/** The calls of a client without `service`: each goes to the services that have its pattern. */
+/** Routes the calls of a client without the `service` option by their message pattern. */
 import { Logger } from '@nestjs/common'
 import { NatsRecord, type ReadPacket, type WritePacket } from '@nestjs/microservices'
 import { Subscription, first, mergeMap, take, throwError, timeout } from 'rxjs'
@@ -32,31 +32,36 @@ import {
 
 type Reply = (packet: WritePacket) => void
 
-/** In the name of a meter, this stands for the service of a pattern that no service has. */
+/** The service name used in metrics for a pattern that no service handles. */
 const NO_SERVICE = '_NONE'
-/** Patterns may be made from data, and must not fill the log or use up the node's 256 meters. */
+/**
+ * Maximum number of unhandled patterns with their own warning or meter. Dynamic patterns must not
+ * flood the log or use up the node's 256 meters.
+ */
 const UNSERVED_MAX = 32
 
-/** Looks up the services of a pattern, and calls each as a client with that `service` would. */
+/** Looks up the services that handle a pattern, and calls each through a `ServiceCaller`. */
 export class PatternCaller {
   readonly #logger = new Logger('ClusterClient')
   readonly #options: CallerOptions
   readonly #normalize: (pattern: ReadPacket['pattern']) => string
   readonly #watch: RouteWatch
-  /** Present if events wait for an instance that stalls. */
+  /** Set if events are held back for stalled instances. */
   readonly #parking: ParkingClient | undefined
   readonly #callers = new Map<string, ServiceCaller>()
-  /** The requests that wait for a service with their pattern, and the contexts of their callers. */
+  /**
+   * The requests that wait for a service to handle their pattern, with each caller's async context.
+   */
   readonly #waiting = new Map<Reply, Context>()
   readonly #meters: PatternMeters
-  /** The patterns that have a meter because no service had them. */
+  /** The unhandled patterns that have their own meter. */
   readonly #unserved = new Set<string>()
-  /** The patterns whose events are dropped, and that have had their warning. */
+  /** The patterns whose dropped events have already caused a warning. */
   readonly #dropped = new Set<string>()
-  /** The patterns of several services that have had their warning. */
+  /** The patterns already warned about because several services handle them. */
   readonly #contested = new Set<string>()
 
-  /** @param normalize turns a pattern into the text under which Nest registers its handler */
+  /** @param normalize converts a pattern to the string under which Nest registers its handler */
   constructor(
     options: CallerOptions,
     normalize: (pattern: ReadPacket['pattern']) => string,
@@ -67,11 +72,15 @@ export class PatternCaller {
     this.#meters = new PatternMeters(options.node, 'caller', NO_SERVICE)
     this.#parking = parking
     this.#watch = parking?.watch ?? new RouteWatch(options.node)
-    // The first call may come while NATS is away, and would then find no service.
+    // On NATS, watch the routes from the start, or a first call during an outage would find no
+    // service.
     if (servicesOf(options.node)?.busRoster !== undefined) this.#watch.follow()
   }
 
-  /** Sends a request to one service, and waits for one if necessary. @returns cancels it */
+  /**
+   * Sends a request to one service, waiting for one if necessary.
+   * @returns a function that cancels the request
+   */
   send(packet: ReadPacket, callback: Reply): () => void {
     const subject = this.#normalize(packet.pattern)
     const body = bodyOf(subject, packet, requestKindOf(this.#options))
@@ -96,7 +105,10 @@ export class PatternCaller {
     return () => call.unsubscribe()
   }
 
-  /** Sends an event to each matching handler. As on a broker, it does not wait for one to start. */
+  /**
+   * Sends an event to each matching service. Like a broker, it does not wait for a service to
+   * start.
+   */
   emit(packet: ReadPacket): Promise<void> {
     const subject = this.#normalize(packet.pattern)
     const body = bodyOf(subject, packet, EVENT)
@@ -106,12 +118,12 @@ export class PatternCaller {
     return promiseOf(this.#watch.changes.pipe(take(1), inSubscriberContext, mergeMap(emit)))
   }
 
-  /** The callers of each service. */
+  /** The caller of each service used so far. */
   get all(): readonly ServiceCaller[] {
     return [...this.#callers.values()]
   }
 
-  /** Fails the requests that wait or run. */
+  /** Fails the waiting and running requests. */
   close(err: ClusterError): void {
     for (const [callback, context] of this.#waiting)
       context.runInAsyncScope(() => callback({ err, isDisposed: true }))
@@ -130,7 +142,9 @@ export class PatternCaller {
     return this.#callerOf(route).sendText(this.#outgoing(route, subject, body), callback, timeoutMs)
   }
 
-  /** An event handler gets a request only if no message handler matches. */
+  /**
+   * Picks the route for a request. Falls back to an event handler if no message handler matches.
+   */
   #choose(routes: readonly Route[]): Route {
     const [route, rival] = routes.filter(({ isEvent }) => !isEvent)
     if (route === undefined) return routes[0] as Route
@@ -153,7 +167,9 @@ export class PatternCaller {
     return routes.length === 1 ? emit(routes[0] as Route) : this.#whenAll(routes.map(emit))
   }
 
-  /** Rejects with the first error, which the client logs. It logs the others itself. */
+  /**
+   * Waits for all events. Rejects with the first error, which the client logs, and logs the rest.
+   */
   async #whenAll(events: readonly Promise<void>[]): Promise<void> {
     const results = await Promise.allSettled(events)
     const [failure, ...others] = results.filter((one) => one.status === 'rejected')
@@ -161,7 +177,10 @@ export class PatternCaller {
     if (failure !== undefined) throw failure.reason
   }
 
-  /** A broker drops such events too, so they count as cancelled, and not as failed. */
+  /**
+   * Drops an event that no service handles. A broker would too, so it counts as cancelled, not
+   * failed.
+   */
   #drop(subject: string): void {
     const meter = this.#meterOfUnserved('event', subject)
     meter.cancel(meter.start())
@@ -223,8 +242,8 @@ export class PatternCaller {
 }
 
 /**
- * Returns the JSON of a packet from its second field on, because the first differs by route. It is
- * written at once, so that a call that waits does not see later changes of its data.
+ * Returns a packet's JSON without its first field, `pattern`, which differs by route. Serializing
+ * up front keeps later changes to the data out of a waiting call.
  */
 function bodyOf(
   subject: string,
@@ -239,7 +258,7 @@ function bodyOf(
   return JSON.stringify(packet).slice(1)
 }
 
-/** The headers of NATS iterate over lists of values. Nest also accepts a plain object. */
+/** Returns the first value of each header, from NATS headers or from a plain object. */
 function firstValuesOf(headers: object): Record<string, string> {
   if (!(Symbol.iterator in headers)) return { ...headers }
   const entries = [...(headers as Iterable<[string, string | string[]]>)]

@@ -1,4 +1,4 @@
-/** The calls of one client to one service. */
+/** Sends the calls of one client to one service. */
 import type { ReadPacket, WritePacket } from '@nestjs/microservices'
 import { type Observable, lastValueFrom, of, takeUntil, throwIfEmpty, timer } from 'rxjs'
 import { ChurnSet } from '../../common/base/churn-map.ts'
@@ -37,7 +37,7 @@ import { ParkedEvents, type ParkingClient, mayHaveTaken } from './parked-events.
 
 /** The default of the option `timeoutMs`. */
 export const TIMEOUT_MS = 5_000
-/** A text takes no more bytes for each of its characters, with the header of MessagePack. */
+/** Upper bound on the encoded bytes per character of a string, including the MessagePack header. */
 const BYTES_PER_CHARACTER = 4
 
 /** The options of a `ClusterClient` that apply to each service. */
@@ -51,17 +51,17 @@ export interface CallerOptions {
 
 /** The fields of a packet that say how to handle it. */
 export type Kind = Pick<Packet, 'isEvent' | 'isDecoupled'>
-/** The marks of an event. */
+/** The packet flags of an event. */
 export const EVENT: Kind = { isEvent: true }
 
 /** A request or an event that is ready to be sent. */
 export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
   readonly pattern: string
-  /** The pattern that a client without `service` was given. */
+  /** The pattern that the application passed, if the client has no `service` option. */
   readonly subject: string | undefined
   /** The JSON of its `Packet`. */
   readonly text: string
-  /** Set for an event that may be parked, or is decoupled. */
+  /** Set for an event that is decoupled, or may be held back for a stalled instance. */
   readonly attempts?: Attempts | undefined
 }
 
@@ -82,7 +82,10 @@ export class ServiceCaller {
   readonly #batches: EventBatches | undefined
   #usedFlow: Flow | undefined
   #synced: Promise<void> | undefined
-  /** The fan-out events that await `#synced`. Later ones do not, or a request would pass them. */
+  /**
+   * The number of fan-out events that await `#synced`. Once it is 0, events skip the `await`, so
+   * that a later request cannot overtake them.
+   */
   #unsynced = 0
 
   constructor(options: CallerOptions, service: string, parking?: ParkingClient) {
@@ -100,29 +103,33 @@ export class ServiceCaller {
     if (options.decoupled !== true) return
     this.decoupled = new DecoupledEvents(node, service, this.#events, this.#parked)
     this.#batches = new EventBatches(this.#flow.mesh.environment)
-    // No sender can repeat such an event, so it outlasts a short timeout and a reset connection.
+    // The sender cannot retry a decoupled event, so let it outlast a short timeout and a connection
+    // reset.
     this.#eventTiming = {
       timeoutMs: Math.max(timeoutMs, TIMEOUT_MS),
       graceMs: Math.max(graceMs, GRACE_MS),
     }
   }
 
-  /** Sends a request. @returns cancels it */
+  /**
+   * Sends a request.
+   * @returns a function that cancels it
+   */
   send(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
     return this.sendText(outgoingOf(packet, requestKindOf(this.#options)), callback)
   }
 
-  /** Resolves once an instance has taken the event, or a decoupled one is queued. */
+  /** Resolves once an instance has accepted the event or, if decoupled, once it is queued. */
   emit(packet: ReadPacket): Promise<void> {
     return this.emitText(outgoingOf(packet, EVENT), false)
   }
 
-  /** The callers of each service. */
+  /** A list of just this caller, to match `PatternCaller.all`. */
   get all(): readonly ServiceCaller[] {
     return [this]
   }
 
-  /** The name of the service, if it has not yet taken all its events. */
+  /** The service's name while events are in flight to it; otherwise empty. */
   get awaited(): readonly string[] {
     return this.#events.isIdle ? [] : [this.#name]
   }
@@ -139,9 +146,9 @@ export class ServiceCaller {
     callback: (packet: WritePacket) => void,
     timeoutMs?: number,
   ): () => void {
-    // A request must not pass the events before it.
+    // Flush first, so that the request cannot overtake earlier events.
     this.#batches?.flush()
-    // One value of the stream holds many replies.
+    // Restore the caller's async context for each reply, since one stream value holds many replies.
     const context = new CapturedContext()
     const { pattern, text } = request
     const meter = this.#meters.of('request', pattern)
@@ -210,7 +217,10 @@ export class ServiceCaller {
     return counted(this.#events.send(callOf(event.text, attempts), meter, attempts), meter, startMs)
   }
 
-  /** Returns the error of an event that no instance could ever get. */
+  /**
+   * Returns an error if the event can never be delivered: it is too large or invalid, or the node
+   * is closed.
+   */
   #refusalOf({ text }: Outgoing): ClusterError | undefined {
     const { pid, codec, limits } = this.#flow.mesh
     if (this.#flow.isEnded) return closedForGood(`node ${pid} was closed`)
@@ -219,7 +229,10 @@ export class ServiceCaller {
     return 'reason' in cell ? notSent('an event', cell.reason, cell.detail) : undefined
   }
 
-  /** The errors of a stream name only the service, which a caller by pattern does not know. */
+  /**
+   * Adds the pattern to an error. Stream errors name only the service, which a caller by pattern
+   * does not know.
+   */
   #naming(error: unknown, { subject }: Outgoing, isRequest = false): unknown {
     if (subject === undefined || !isClusterError(error) || error.code === 'CLOSED') return error
     const problem = `the pattern "${subject}" of the service "${this.#name}": ${error.message}`
@@ -237,7 +250,10 @@ export class ServiceCaller {
     return (this.#usedFlow ??= flowOf('ClusterClient', this.#options.node))
   }
 
-  /** @param onTraced gets what marks the span as failed, because an exception arrives as a value */
+  /**
+   * @param onTraced receives a function that fails the span, because a handler's exception arrives
+   *   as a value
+   */
   #call(
     { pattern, text: value, avoids, attempts }: Outgoing,
     timing: Timing,
@@ -260,15 +276,18 @@ export class ServiceCaller {
       const routed = only ? { target: only.pid, value } : request
       const policy: CallPolicy = {
         waitsIfBusy: true,
-        // An instance that wakes without a connection would abort some events, and run later ones.
+        // Give the provider a grace period. Otherwise an instance that wakes from a stall without a
+        // connection would abort some events, but run later ones.
         providerGraceMs: attempts && Math.max(GRACE_MS, timing.graceMs),
-        // A handler that blocks its event loop cannot accept its call, and may take any time.
+        // Let the call outlast its timeout: a handler that blocks its event loop cannot acknowledge
+        // the call, and may take any time.
         outlastsTimeout: timeoutMs === undefined || (decoupled && meter.kind === 'event'),
         isSheddable: timeoutMs !== undefined && meter.kind === 'request',
         isFailure: endsWithError,
-        // A span ends in its own context.
+        // A span must end in its own async context.
         needsContext: fail !== undefined,
-        // An instance that lacks the pattern would lose the event, so those are avoided first.
+        // Avoiding instances that lack the pattern takes priority, because they would lose the
+        // event.
         avoids:
           attempts && this.decoupled ? () => avoids?.() ?? this.decoupled?.stuckInstances : avoids,
       }
@@ -283,7 +302,7 @@ export class ServiceCaller {
 
   async #fanOut(text: string): Promise<void> {
     const { node } = this.#options
-    // A node that has just started knows no listeners.
+    // Wait for the peers' listeners first: a node that has just started knows none.
     if (this.#synced === undefined || this.#unsynced > 0) {
       this.#unsynced++
       await (this.#synced ??= promiseOf(
@@ -298,12 +317,15 @@ export class ServiceCaller {
   }
 }
 
-/** Returns the marks of a client's requests. */
+/** Returns the packet flags for a client's requests. */
 export function requestKindOf({ decoupled }: CallerOptions): Kind {
   return { isDecoupled: decoupled || undefined }
 }
 
-/** Exception filters look for the words of Nest's NATS client, and cut them at the parenthesis. */
+/**
+ * Builds the error message of Nest's NATS client, which exception filters match up to the
+ * parenthesis.
+ */
 export function emptyResponse(subject: string, problem: string): string {
   return `Empty response. There are no subscribers listening to that message ("${subject}"): ${problem}`
 }

@@ -13,7 +13,9 @@ import { TestingCluster } from './testing-cluster.ts'
 
 type AnyStore = Pick<Store, 'close'>
 
-/** A provider of a global module, whose shutdown hook Nest calls after those of other modules. */
+/**
+ * Owns the node and the store. As a provider of a global module, it shuts down after other modules.
+ */
 export class OwnedNode {
   readonly node: ClusterNode
   store: AnyStore | undefined
@@ -24,7 +26,10 @@ export class OwnedNode {
     logToNest(node)
   }
 
-  /** Opens a node that has no sockets. @param name of its cluster; without one it stays alone */
+  /**
+   * Opens a node on the memory transport.
+   * @param name the cluster to join; without it, the node stays alone
+   */
   static async inMemory(store: boolean | ClientOptions, name?: string): Promise<OwnedNode> {
     const cluster = TestingCluster.named(name)
     const owned = new OwnedNode(cluster.open())
@@ -38,7 +43,7 @@ export class OwnedNode {
     })
   }
 
-  /** Closes the node if `open` fails, because Nest then calls no hook. */
+  /** Opens the store. Closes the node if that fails, because Nest then calls no shutdown hook. */
   async withStore(open?: (node: ClusterNode) => AnyStore | Promise<AnyStore>): Promise<this> {
     try {
       this.store = await open?.(this.node)

@@ -6,10 +6,12 @@ import { openNode } from '../../node/open-node.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
 import { memoryTransport } from '../../node/transports/memory/memory-transport.ts'
 
-/** A cluster is dropped with its last node, so that the next test starts afresh. */
+/**
+ * The clusters by name. Each is removed with its last node, so that the next test starts afresh.
+ */
 const CLUSTERS = new Map<string | undefined, TestingCluster>()
 
-/** Nodes on one memory transport. */
+/** A group of nodes that share one memory transport. */
 export class TestingCluster {
   readonly #name: string | undefined
   readonly #transport = memoryTransport(systemEnvironment)
@@ -21,7 +23,9 @@ export class TestingCluster {
     this.#name = name
   }
 
-  /** Returns the cluster with a name, or a new one of its own without a name. */
+  /**
+   * Returns or creates the cluster with this name. Without a name, it creates a private cluster.
+   */
   static named(name: string | undefined): TestingCluster {
     return CLUSTERS.get(name) ?? new TestingCluster(name)
   }
@@ -44,7 +48,7 @@ export class TestingCluster {
     return node
   }
 
-  /** Returns the pid that has the store: the first open node that has asked. */
+  /** Returns the pid of the node that hosts the store: the first caller that is still open. */
   replicaFor(node: ClusterNode): Pid {
     if (this.#replica?.isClosing !== false) this.#replica = node
     return this.#replica.pid

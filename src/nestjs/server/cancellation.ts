@@ -1,5 +1,5 @@
 /** How a cancellation reaches a handler and its interceptors. */
-// Not a named import: only recent releases of Nest have the function.
+// A namespace import, because only recent Nest releases export `getHandlerObservableNotifier`.
 import * as contexts from '@nestjs/microservices/context/rpc-context-creator.js'
 import { Observable, type Subscription, switchMap, takeUntil, takeWhile } from 'rxjs'
 
@@ -18,7 +18,8 @@ export function untilCancelled(
   if (returnedObservable === undefined || call.closed) return result.pipe(takeUntil(cancelled))
   return result.pipe(
     takeUntil(returnedObservable.pipe(switchMap(() => cancelled))),
-    // An interceptor may turn the promise's one value into an endless stream.
+    // After a cancellation, stop at the second value: an interceptor may turn a promise's value
+    // into an endless stream.
     takeWhile((_, index) => index === 0 || !call.closed),
   )
 }

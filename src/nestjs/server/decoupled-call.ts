@@ -1,13 +1,18 @@
-/** Lets the handler of a decoupled client work on after its caller has left, as on a broker. */
+/**
+ * Keeps a decoupled request's handler running after its caller has unsubscribed, as on a broker.
+ */
 import { type Observable, Subscription, merge, timer } from 'rxjs'
 import { CallContext } from '../../common/handlers/handler-context.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 import type { Results } from '../shared/replies.ts'
 
-/** Longer than ordinary work. Without a limit, a stream that never emits would stay for ever. */
+/**
+ * How long a handler may take to emit its first value after its caller has left. Longer than
+ * ordinary work, but finite, so that a stream that never emits does not leak.
+ */
 const UNANSWERED_MS = 60_000
 
-/** Passes the results of a handler on, and decides when it is cancelled. */
+/** Forwards a handler's results, and decides when to cancel the handler. */
 export class DecoupledCall implements Results {
   readonly context: CallContext = new CallContext()
   /** Unsubscribing cancels the handler, unless it has ended. */
@@ -32,7 +37,8 @@ export class DecoupledCall implements Results {
     const isFirst = !this.#hasValue
     this.#hasValue = true
     if (!this.#caller.closed) this.#replies.next(value)
-    // The completion follows a promise's value, and an interceptor may commit on it.
+    // Cancel in a later task: a promise's value is followed by completion, on which an interceptor
+    // may commit.
     else if (isFirst) this.#cancelAt(timer(0, defaultScheduler))
     else this.lifetime.unsubscribe()
   }

@@ -5,16 +5,16 @@ import { EVENT_BYTES } from '../shared/event-window.ts'
 import type { HandledCall } from './handled-call.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 
-/** As a socket's buffer does, a queue takes this much before its sender has to wait. */
+/** The bytes that a queue buffers before it applies backpressure, like a socket buffer. */
 const BUFFER_BYTES = 16 * 2 ** 20
 
-/** An event that has arrived. */
+/** An event that the server has received. */
 export interface ArrivedEvent {
   readonly text: string
   readonly call: HandledCall
   /** Runs the handler, and calls back when it has ended. */
   readonly run: (onEnded: () => void) => void
-  /** Tells the sender that the event is taken. A fan-out event has no confirmation. */
+  /** Acknowledges the event to its sender. Undefined for a fan-out event. */
   readonly confirm?: (() => void) | undefined
 }
 
@@ -22,7 +22,10 @@ export interface ArrivedEvent {
 export interface WaitingEvent extends ArrivedEvent {
   readonly sender: string
   readonly isConfirmed: boolean
-  /** That of its arrival: it starts when another handler ends, which may have entered a store. */
+  /**
+   * The async context at arrival. The event starts when another handler ends, and must not inherit
+   * that handler's `AsyncLocalStorage` store.
+   */
   readonly context: Context
 }
 
@@ -32,28 +35,34 @@ interface Queue {
   unconfirmed: number
   running: number
   isStarting: boolean
-  /** Called when one of its handlers has ended. */
+  /** Called when one of the queue's handlers has ended. */
   readonly onEnded: () => void
 }
 
-/** One queue for each sender, as over TCP for each connection: a burst delays no other sender. */
+/**
+ * Keeps one event queue per sender, like a TCP connection each, so that a burst delays no other
+ * sender.
+ */
 export class EventQueues {
   readonly #concurrency: number
   readonly #queues = new Map<string, Queue>()
   readonly #size = new BehaviorSubject(0)
-  /** Counts the events that wait here, or that `lend` has given out. */
+  /** The number of waiting events, including those that `lend` has removed. */
   readonly size: Observable<number> & { readonly value: number } = this.#size
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency
   }
 
-  /** Whether any sender has to wait. */
+  /** Whether any sender is under backpressure. */
   get isFull(): boolean {
     return [...this.#queues.values()].some(({ unconfirmed }) => unconfirmed > 0)
   }
 
-  /** @returns false if the event was dropped: the buffer is full, and its sender cannot wait */
+  /**
+   * Runs or queues an event.
+   * @returns false if it dropped a fan-out event because the buffer is full
+   */
   add(sender: string, event: ArrivedEvent): boolean {
     const { text, call, run, confirm } = event
     const queue = this.#queueOf(sender)
@@ -79,9 +88,8 @@ export class EventQueues {
   }
 
   /**
-   * Gives out a waiting event that any instance may handle.
-   *
-   * @returns the event and what to call with its outcome; undefined if there is none
+   * Removes a waiting event, so that it can be handed over to another instance.
+   * @returns the event and a callback that drops or requeues it; undefined if no event may leave
    */
   lend(
     mayLeave: (text: string) => boolean,
@@ -95,7 +103,7 @@ export class EventQueues {
     return undefined
   }
 
-  /** Drops the waiting events. Settle those that are given out first. */
+  /** Drops the waiting events. Call the pending callbacks from `lend` first. */
   clear(): void {
     for (const queue of this.#queues.values()) {
       while (queue.waiting.length > 0) this.#shift(queue).call.end()
@@ -144,7 +152,7 @@ export class EventQueues {
   }
 
   #startMore(sender: string, queue: Queue): void {
-    // A handler that ends at once calls this again.
+    // Guard against a re-entrant call from a handler that ends synchronously.
     if (queue.isStarting) return
     queue.isStarting = true
     while (queue.running < this.#concurrency && queue.waiting.length > 0) {

@@ -1,4 +1,7 @@
-/** A closing server passes its waiting events to other instances: their senders rely on it. */
+/**
+ * Hands a closing server's waiting events over to other instances, because senders will not resend
+ * them.
+ */
 import {
   EMPTY,
   Observable,
@@ -20,16 +23,16 @@ import type { EventQueues } from './event-queues.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
-/** Any instance answers a pattern without a handler, and logs nothing. */
+/** A request that any instance answers without logging, since no handler has its pattern. */
 const PROBE = JSON.stringify({ pattern: 'rx-cluster/probe' } satisfies Packet)
 
 /**
  * Waits until another instance answers, and then sends it the events that still wait. Until then
- * none is given out, so the only instance of a service works through them itself.
+ * they stay queued, so a service's only instance handles them itself.
  *
  * @param mayLeave returns whether another instance could handle an event
  * @param send calls another instance
- * @param onFailed gets the error of an event that may or may not have arrived
+ * @param onFailed receives the error of an event that may or may not have arrived
  * @returns an Observable that keeps trying until it is unsubscribed
  */
 export function handOverEvents(
@@ -38,7 +41,7 @@ export function handOverEvents(
   send: (text: string) => Observable<unknown>,
   onFailed: (error: unknown) => void,
 ): Observable<never> {
-  /** Emits if the next event may follow. */
+  /** Hands over one event, and emits if that succeeded. */
   const one = new Observable<void>((subscriber) => {
     const lent = queues.lend(mayLeave)
     if (lent === undefined) return subscriber.complete()
@@ -59,13 +62,13 @@ export function handOverEvents(
     })
   })
   const all = range(0, IN_FLIGHT_MAX).pipe(mergeMap(() => one.pipe(expand(() => one))))
-  // A failed probe is no loss: the events are still here.
+  // Ignore a failed probe: the events are still queued here.
   const attempt = concat(send(PROBE), all).pipe(onErrorResumeNextWith(), ignoreElements())
   const pause = (): Observable<unknown> => timer(PAUSE_MS, defaultScheduler)
   return defer(() => (queues.size.value === 0 ? EMPTY : attempt)).pipe(repeat({ delay: pause }))
 }
 
-/** During a deploy, an event that was routed by its pattern stays while an instance lacks that. */
+/** Returns whether any instance can handle an event. During a deploy, some may lack its pattern. */
 export function suitsAllInstances(watch: RouteWatch, service: string, text: string): boolean {
   const { pattern, subject } = parsePacket(text) as Packet
   if (subject === undefined) return true

@@ -1,4 +1,7 @@
-/** Counts and traces the outcome of one message or event, which Nest passes on as a value. */
+/**
+ * Records metrics and traces for the outcome of one message or event. Nest returns errors as
+ * values.
+ */
 import type { Subscription } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { type CallMeter, codeOf } from '../../services/flow/call-meters.ts'
@@ -6,7 +9,10 @@ import type { Envelope } from '../../common/model/envelope.ts'
 import type { FailOperation } from '../../common/runtime/diagnostics.ts'
 import type { Results } from '../shared/replies.ts'
 
-/** It waits from its creation until `start`. Its duration ends with the handler's first result. */
+/**
+ * Measures one handler call. The call counts as waiting until `start`, and its duration ends at the
+ * handler's first result.
+ */
 export class HandledCall implements Results {
   readonly #meter: CallMeter
   readonly #request: Envelope | undefined
@@ -17,7 +23,7 @@ export class HandledCall implements Results {
   #owner: Subscription | undefined
   #failSpan: FailOperation | undefined
 
-  /** @param request set if the sender gets the results */
+  /** @param request set if the results go back to the sender */
   constructor(meter: CallMeter, request?: Envelope) {
     this.#meter = meter
     this.#request = request
@@ -25,7 +31,7 @@ export class HandledCall implements Results {
     meter.wait(1)
   }
 
-  /** @param owner closed if the call is cancelled: what the handler does then is not counted */
+  /** @param owner closed when the call is cancelled; later results are not counted */
   start(results: Results, owner: Subscription, failSpan: FailOperation | undefined): void {
     this.#results = results
     this.#owner = owner
@@ -53,7 +59,7 @@ export class HandledCall implements Results {
     this.#results?.error(error)
   }
 
-  /** Notes why the call has failed. The first reason counts. */
+  /** Records why the call failed. Only the first reason is kept. */
   fail(error: unknown, code: string = codeOf(error)): void {
     if (this.#failure !== undefined || this.#owner?.closed === true) return
     this.#onAnswer()
@@ -63,7 +69,7 @@ export class HandledCall implements Results {
     if (request !== undefined) this.#meter.onFailedAnswer(request.pid, request.msgId, failure)
   }
 
-  /** Call it once: when the handler has ended, or will never start. */
+  /** Records the outcome. Call it once, when the handler has ended or will never start. */
   end(): void {
     const meter = this.#meter
     if (this.#results === undefined) meter.wait(-1)

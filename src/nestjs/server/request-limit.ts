@@ -1,10 +1,13 @@
-/** The `concurrency` of a `ClusterServer`. */
+/** Implements the `concurrency` option of `ClusterServer`. */
 import { Subject } from 'rxjs'
 import type { Envelope } from '../../common/model/envelope.ts'
 import type { HandlerLimit } from '../../services/flow/streams/serving/service.ts'
 import { BATCH, PING, parsePacket } from '../shared/service.ts'
 
-/** Slots would not do: their queue is at the callers, where events would wait behind requests. */
+/**
+ * Limits the message handlers that run at once. The stream's own `slots` limit is unsuitable: it
+ * queues calls at the callers, where events would wait behind requests.
+ */
 export class RequestLimit implements HandlerLimit {
   readonly freed: Subject<void> = new Subject()
   #free: number
@@ -22,7 +25,10 @@ export class RequestLimit implements HandlerLimit {
 
   readonly hasRoom = (): boolean => this.#free > 0
 
-  /** Counts a handler. @returns what to call when it has ended */
+  /**
+   * Counts a handler as running.
+   * @returns a function to call when the handler has ended
+   */
   begin(): () => void {
     this.#free--
     return () => {

@@ -1,28 +1,37 @@
-/** Recognises an event that is sent again because its confirmation was lost. */
+/** Deduplicates events that are resent because their confirmation was lost. */
 import { remember } from '../../common/base/remember.ts'
 import { IN_FLIGHT_MAX } from '../shared/event-window.ts'
 import type { Packet } from '../shared/service.ts'
 
-/** A sender repeats only events of its window, which may be confirmed out of order. */
+/**
+ * The number of event ids to remember per sender. A sender resends only events that are in flight,
+ * but those may be confirmed out of order.
+ */
 const IDS_MAX = 2 * IN_FLIGHT_MAX
-/** As many as the nodes of the largest tested cluster. The one that is quiet for longest goes first. */
+/**
+ * Maximum number of senders to remember: the size of the largest tested cluster. The least recently
+ * seen sender is evicted first.
+ */
 const SENDERS_MAX = 1_024
 
 interface Taken {
   readonly from: string
-  /** A ring of the latest ids. */
+  /** A ring buffer of the latest event ids. */
   readonly ids: number[]
   count: number
   highest: number
 }
 
-/** The latest events that a server has taken from each client with `maxStallMs`. */
+/** The latest event ids that a server has accepted from each client with `maxStallMs`. */
 export class TakenEvents {
   readonly #senders = new Map<string, Taken>()
-  /** Most events come from the same sender as the last, which saves hashing its name. */
+  /** Caches the last sender, which saves a map lookup for most events. */
   #last: Taken | undefined
 
-  /** Notes an event. @returns false if it has come before */
+  /**
+   * Records an event.
+   * @returns false if it is a duplicate
+   */
   take({ id, from }: Packet): boolean {
     if (typeof id !== 'number' || typeof from !== 'string') return true
     const taken = this.#last?.from === from ? this.#last : this.#switchSender(from)

@@ -1,6 +1,6 @@
 /**
- * A call costs more than a small event, so in a flood several events share one. An instance starts a
- * whole batch at once, so only a pattern whose handlers have proved to be quick is batched.
+ * Batches events during a flood, because a call costs more than a small event. An instance starts a
+ * whole batch at once, so only patterns whose handlers have proved quick are batched.
  */
 import { Observable, type Subscriber, Subscription, isEmpty } from 'rxjs'
 import { invalidRequest } from '../../common/handlers/reply-error.ts'
@@ -11,19 +11,22 @@ import { OPERATIONS } from '../../common/runtime/diagnostics.ts'
 import type { Attempts } from './event-window.ts'
 import { BATCH, type Packet, parsePacket } from './service.ts'
 
-/** Half of the handlers that an instance starts in one slice of time. */
+/** Maximum batch size: half of the handlers that an instance starts per time slice. */
 const EVENTS_MAX = 16
-/** Beside a longer text, the call is the smaller cost. */
+/** Longer events are not batched, since their text costs more than the call. */
 const LENGTH_MAX = 2_048
-/** A flood is this many confirmations within `FLOOD_MS`, which leaves a handler under 1 ms. */
+/**
+ * A flood is this many confirmed events within `FLOOD_MS`. That rate proves that a handler takes
+ * under 1 ms.
+ */
 const FLOOD_EVENTS = 256
 const FLOOD_MS = 100
-/** How long a flood counts, so that the next of a series need not begin with single calls. */
+/** How long batching stays on after a flood, so that the next burst is batched from its start. */
 const PROOF_MS = 5_000
-/** How long no batch is tried after one was refused, as by an older release during a deploy. */
+/** How long batching stays off after a batch is refused, as by an older release during a deploy. */
 const REFUSED_MS = 60_000
 
-/** Returns the call of one packet. */
+/** Returns the call that sends one packet. */
 export type CallOf = (text: string, attempts: Attempts) => Observable<unknown>
 
 interface Member {
@@ -33,11 +36,14 @@ interface Member {
   readonly subscriber: Subscriber<unknown>
 }
 
-/** Joins consecutive events of one pattern. Such events are parked and withdrawn together too. */
+/**
+ * Batches consecutive events with the same pattern. The events of a batch are also cancelled or
+ * held back together.
+ */
 export class EventBatches {
   readonly #environment: Environment
   #members: Member[] = []
-  /** The pattern of the latest events, and how many of them were confirmed since when. */
+  /** Flood detection for the latest pattern: `count` events were confirmed since `sinceMs`. */
   #run = { pattern: '', count: 0, sinceMs: 0, floodEndMs: 0 }
   #refusedMs = -Infinity
 
@@ -45,7 +51,7 @@ export class EventBatches {
     this.#environment = environment
   }
 
-  /** Returns a `CallOf` whose calls may be shared. */
+  /** Wraps `callOf` so that its events may be batched. */
   sharing(pattern: string, callOf: CallOf): CallOf {
     return (text, attempts) =>
       new Observable((subscriber) => this.#add(pattern, { text, attempts, callOf, subscriber }))
@@ -66,7 +72,7 @@ export class EventBatches {
     else environment.microtask(this.flush)
   }
 
-  /** Sends the events that wait for their batch to fill. */
+  /** Sends the current batch, even if it is not full. */
   readonly flush = (): void => {
     if (this.#members.length === 0) return
     const members = this.#members.filter(({ subscriber }) => !subscriber.closed)
@@ -86,7 +92,7 @@ export class EventBatches {
     }
     subscriber.add(call)
     const sent = callOf(isBatch ? batchOf(members) : text, attempts).subscribe({
-      // An older release answers that it has no such handler.
+      // A reply means that an older release has no batch handler, so resend the events singly.
       next: () => isBatch && sendEach(),
       error: (error: unknown) => {
         if (isBatch && isClusterError(error, 'NOT_DELIVERED')) return sendEach()
@@ -111,7 +117,8 @@ export class EventBatches {
     if (!isFlood || OPERATIONS.request.hasSubscribers) return
     const extend = (): void => void (run.floodEndMs = this.#environment.monotonicMs() + PROOF_MS)
     if (nowMs < run.floodEndMs) return extend()
-    // An empty batch goes first, because later events would pass those of a refused one.
+    // Probe with an empty batch first. If a real batch were refused, later events would overtake
+    // it.
     callOf(batchOf([]), { provider: undefined, latest: undefined })
       .pipe(isEmpty())
       .subscribe({
@@ -126,10 +133,10 @@ export class EventBatches {
   }
 }
 
-/** An event at its server. */
+/** An event as its server receives it. */
 export type Arrival = readonly [Envelope, Packet]
 
-/** Returns the events of a batch, as if each had come by itself. */
+/** Splits a batch into its events, as if each had arrived separately. */
 export function eventsOf(request: Envelope, texts: unknown): Arrival[] {
   return [texts].flat().map((msg) => {
     const packet = parsePacket(msg)

@@ -11,26 +11,29 @@ import { isClusterError } from '../../common/model/cluster-error.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 
-/** Half of the streams to one peer, which leaves room for calls. */
+/** Half of the stream limit per peer, which leaves room for requests. */
 export const IN_FLIGHT_MAX = 2_048
-/** What a waiting event is counted as, beside its text. */
+/** The estimated memory overhead of a waiting event, in addition to its text. */
 export const EVENT_BYTES = 512
 const PAUSE_MS = 100
 
-/** What the calls of one event share. */
+/** The state shared by all attempts to send one event. */
 export interface Attempts {
-  /** The process that may have run it. No other gets it. */
+  /** The process that may have run the event. It is never resent to another. */
   provider: RecordOwner | undefined
   latest: Call | undefined
 }
 
-/** An event on its way. Each operator around its call would cost a further subscription. */
+/**
+ * An event that is being sent. It holds plain callbacks, because each RxJS operator around `call`
+ * would cost another subscription.
+ */
 export interface Sending {
   readonly call: Observable<unknown>
   readonly meter: CallMeter
   readonly sender: Pick<Observer<never>, 'complete' | 'error'>
   readonly attempts: Attempts | undefined
-  /** Its call, or the pause before the next one. */
+  /** The current call, or the timer before a retry. */
   attempt?: Unsubscribable
 }
 
@@ -44,7 +47,10 @@ export class EventWindow {
     return this.#inFlight.size === 0
   }
 
-  /** Returns the instances that owe a confirmation for such a call, of an event with `attempts`. */
+  /**
+   * Returns the instances with an unconfirmed call that `matches`. Covers only events with
+   * `attempts`.
+   */
   takers(matches: (call: Call) => boolean): ReadonlySet<Pid> {
     const pids = new Set<Pid>()
     for (const { attempts } of this.#inFlight) {
@@ -54,12 +60,12 @@ export class EventWindow {
     return pids
   }
 
-  /** Subscribes to `call` in its turn, and ends as it does. */
+  /** Subscribes to `call` once the window has room, and settles with its outcome. */
   send(call: Observable<unknown>, meter: CallMeter, attempts?: Attempts): Promise<void> {
     return promiseOf({ subscribe: (sender) => this.add({ call, meter, sender, attempts }) })
   }
 
-  /** Cancels and returns the events that `takes` returns true for, without telling their senders. */
+  /** Cancels and returns the events for which `takes` is true, without notifying their senders. */
   withdraw(takes: (event: Sending) => boolean): Sending[] {
     const taken: Sending[] = []
     for (const event of this.#inFlight) {
@@ -82,7 +88,7 @@ export class EventWindow {
   add(event: Sending): void {
     if (this.#waiting.length === 0 && this.#inFlight.size < IN_FLIGHT_MAX) return this.#start(event)
     event.meter.wait(1)
-    // Its turn comes in the context of another event, with that one's trace.
+    // Save the async context, or the event would start in another event's trace.
     this.#waiting.push([event, contextForOneRun()])
   }
 
@@ -104,14 +110,14 @@ export class EventWindow {
   }
 
   #onFailed(event: Sending, error: unknown): void {
-    // The instances are there, but full: the event has not arrived, and keeps waiting.
+    // Retry later: the instances are full, and have not accepted the event.
     if (isClusterError(error, 'OVERLOADED')) {
       event.attempt = defaultScheduler.schedule(() => this.#attempt(event), PAUSE_MS)
       return
     }
     this.#inFlight.delete(event)
     event.sender.error(error)
-    // No instance takes events: without this, the backlog would grow for as long as that lasts.
+    // With no instance, fail the waiting events too, or the backlog would keep growing.
     if (isClusterError(error, 'NOT_SERVED')) {
       for (const [{ meter, sender }] of this.#waiting.drain()) {
         meter.wait(-1)
@@ -122,7 +128,7 @@ export class EventWindow {
   }
 
   #sendWaiting(): void {
-    // An event that fails at once calls this again.
+    // Guard against a re-entrant call from an event that fails synchronously.
     if (this.#isSending) return
     this.#isSending = true
     while (this.#inFlight.size < IN_FLIGHT_MAX) {

@@ -14,7 +14,7 @@ import { watchEvents } from '../../common/runtime/watch-events.ts'
 import { describeThrown, throwSiteOf } from '../../common/ports/facilities/error-reports.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 
-/** The log has these as records of the replica already. */
+/** Matches warnings about a replica, which the node's log records already cover. */
 const OF_REPLICA = /^node \d+: the replica of /
 
 const PID_ADVICE =
@@ -22,7 +22,7 @@ const PID_ADVICE =
 
 const logger = new Logger('ClusterNode')
 const logged = new WeakSet<object>()
-/** A process warning names no node object, so all nodes share one listener. */
+/** Logs process warnings. They do not identify a node object, so all nodes share one listener. */
 const processWarnings = fromEvent<Error>(process, 'warning').pipe(
   filter(({ name, message }) => name === 'ClusterWarning' && !OF_REPLICA.test(message)),
   tap(({ message }) => logger.warn(message)),
@@ -31,7 +31,7 @@ const processWarnings = fromEvent<Error>(process, 'warning').pipe(
 
 /** Logs until the node has closed. Further calls for the same node have no effect. */
 export function logToNest(node: ClusterNode): void {
-  // A simulated node may never close, and the listeners of this process would keep its whole run.
+  // Skip a simulated node: it may never close, so the process listener would leak the whole run.
   if (logged.has(node) || simulation.standIns !== undefined) return
   logged.add(node)
   const write = (record: LogRecord): void => {
@@ -47,7 +47,7 @@ export function logToNest(node: ClusterNode): void {
 
 function lineOf({ text, fields }: LogRecord): string {
   const details = Object.entries(fields)
-    // The text has the state of a link already.
+    // Omit `state`: the text already includes the link state.
     .filter(([name, value]) => value !== undefined && name !== 'state')
     .map(
       ([name, value]) =>
@@ -56,7 +56,7 @@ function lineOf({ text, fields }: LogRecord): string {
   return details.length === 0 ? text : `${text} (${details.join(', ')})`
 }
 
-/** The stack of a `ClusterError` leads into the library, and its message says it all. */
+/** Returns the stack trace to log, or nothing for a `ClusterError` whose message is enough. */
 function stackOf(error: unknown): string {
   return saysAll(error) || throwSiteOf(error) === '' ? '' : `\n${describeThrown(error)}`
 }

@@ -4,12 +4,12 @@ import { ChurnSet } from '../../common/base/churn-map.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
 
 interface NodeUsers {
-  /** Counts the senders of parked events, which gives each a name. */
+  /** The number of senders that can resend events, used to give each a unique name. */
   senders: number
   readonly servers: Set<{ close(): Promise<void> }>
   /** The waiting events of each server. */
   readonly queues: Set<{ readonly isFull: boolean }>
-  /** Emitted events that are on their way. Each subscription ends with its event. */
+  /** The pending emitted events. Each subscription closes when its event ends. */
   readonly events: ChurnSet<Subscription>
   /** Each completes when the queued events of a decoupled client have ended. */
   readonly flushes: Set<Observable<unknown>>
@@ -17,7 +17,7 @@ interface NodeUsers {
 
 const users = new WeakMap<object, NodeUsers>()
 
-/** Servers and clients are created outside the injector, so they register here. */
+/** Returns a node's registry of servers and clients, which are created outside Nest's injector. */
 export function usersOf(node: object): NodeUsers {
   const found = users.get(node) ?? {
     senders: 0,
@@ -30,7 +30,7 @@ export function usersOf(node: object): NodeUsers {
   return found
 }
 
-/** Resolves once the events that are on their way now have ended. */
+/** Resolves once the currently pending events have ended. */
 export async function whenSent(
   events: Iterable<Subscription>,
   flushes: Iterable<Observable<unknown>>,
@@ -38,7 +38,8 @@ export async function whenSent(
   const endOf = (event: Subscription): Promise<void> =>
     promiseOf({ subscribe: ({ complete }) => event.add(complete) })
   await Promise.all([...events].map(endOf))
-  // A further `await` would let a close fail a `send` of the same task, which reconnects the client.
+  // Do not `await` if there is nothing to flush. The extra microtask would let `close` fail a
+  // `send` that reconnects the client in the same task.
   const all = [...flushes]
   if (all.length > 0) await promiseOf(merge(...all))
 }

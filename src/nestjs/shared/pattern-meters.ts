@@ -1,9 +1,14 @@
-/** Finds the meters of a service's patterns, without building and hashing a name for each call. */
+/**
+ * Caches the meters of a service's patterns, to avoid building and hashing a name for each call.
+ */
 import type { CallMeter } from '../../services/flow/call-meters.ts'
 import { flowOf } from '../../services/flow/flow.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 
-/** The meters of one side of a service. It holds no more than the node does. */
+/**
+ * The meters of a service's client or server side. The node's limit on meters also bounds this
+ * cache.
+ */
 export class PatternMeters {
   readonly #node: ClusterNode
   readonly #side: CallMeter['side']

@@ -1,6 +1,7 @@
 /**
- * The replies to one call, in batches. A batch is a JSON array of `[value]`, or `[]` for undefined.
- * The last batch ends with `{}` or `{ err }`: exceptions travel as data, and so keep their fields.
+ * Encodes the replies to one call in batches. A batch is a JSON array of `[value]` items, with `[]`
+ * for undefined. The last batch ends with `{}` or `{ err }`. Exceptions travel as data, and so keep
+ * their fields.
  */
 import { NatsRecord, type WritePacket } from '@nestjs/microservices'
 import type { Observer } from 'rxjs'
@@ -9,16 +10,16 @@ import { ClusterError } from '../../common/model/cluster-error.ts'
 import { runtime } from '../../common/runtime/runtime.ts'
 import type { Bytes } from '../../services/flow/association/cells.ts'
 
-/** What Nest tells a caller about an error that no filter has handled. */
+/** Nest's reply for an error that no exception filter has handled. */
 export const INTERNAL_ERROR = { status: 'error', message: 'Internal server error' }
 
 const BATCH_LENGTH = 16_384
 const UNDEFINED = '[],'
 const [OPENING_BRACE, CLOSING_BRACE] = [0x7b, 0x7d]
 
-/** Takes the outcome of a handler. */
+/** Receives the results of a handler. */
 export interface Results extends Observer<unknown> {
-  /** Takes the only value, and completes. */
+  /** Receives a single value, and completes. */
   resolve(value: unknown): void
 }
 
@@ -32,8 +33,8 @@ export class ReplyWriter implements Results {
   #isScheduled = false
 
   /**
-   * @param onUnwritable gets the error for a value that JSON cannot hold
-   * @param unwrapsRecords whether a `NatsRecord` stands for its data, as on NATS
+   * @param onUnwritable receives the error if a value cannot be serialized
+   * @param unwrapsRecords whether to send only the data of a `NatsRecord`, as on NATS
    */
   constructor(
     batches: Observer<string>,
@@ -78,7 +79,7 @@ export class ReplyWriter implements Results {
     this.#endsWithUndefined = json === ''
   }
 
-  /** Fails the call if JSON cannot hold the value. */
+  /** Serializes a value, and fails the call if that throws. */
   #stringify(value: unknown): string {
     try {
       return JSON.stringify(value) ?? ''
@@ -106,7 +107,7 @@ export function endsWithError({ memory, end }: Bytes): boolean {
   return memory[end - 2] === CLOSING_BRACE && memory[end - 3] !== OPENING_BRACE
 }
 
-/** Returns what metrics and spans record for a failed call. A handler's exception is any value. */
+/** Converts a failure to the error that metrics and spans record. A handler can throw any value. */
 export function callerError(err: unknown): ClusterError {
   return err instanceof ClusterError ? err : new ClusterError('REMOTE_ERROR', messageOf(err))
 }
@@ -125,7 +126,7 @@ export function replyReader(callback: (packet: WritePacket) => void): Observer<s
     }
   }
   return {
-    // The last batch waits for the end, or `firstValueFrom` would send a needless cancellation.
+    // Hold the last batch until completion, or `firstValueFrom` would send a needless cancellation.
     next: (batch) => (batch.endsWith('}]') ? void (last = batch) : read(batch)),
     error,
     complete: () => read(last),

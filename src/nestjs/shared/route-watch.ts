@@ -1,4 +1,4 @@
-/** Follows the announced patterns, from their first use until it is released. */
+/** Watches the patterns that servers announce, from first use until `release`. */
 import { Observable, Subscription, type Subscriber, auditTime, filter } from 'rxjs'
 import { closedForGood } from '../../common/model/closed-error.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
@@ -7,10 +7,10 @@ import type { Reach } from '../../services/flow/topics/offline-queues.ts'
 import { type PresenceEntry, presenceList } from '../../services/flow/presence.ts'
 import { PATTERNS, Routes } from './routes.ts'
 
-/** The best first. */
+/** Reachability states, best first. */
 const REACHES = ['up', 'expected', 'silent'] as const
 
-/** The client of a watch that keeps the routes of stalled instances. */
+/** The client to notify, for a watch that keeps the routes of stalled instances. */
 export interface Keeping {
   readonly flow: Flow
   onChanged(): void
@@ -20,11 +20,13 @@ export interface Keeping {
 /** The current routes of a node's cluster. */
 export class RouteWatch {
   readonly #node: ClusterNode
-  /** A Subject would need quadratic time for a burst of calls that wait for the first routes. */
+  /**
+   * The subscribers of `changes`. A Subject would take quadratic time for a burst of waiting calls.
+   */
   readonly #waiting = new Set<Subscriber<Routes>>()
   #following = Subscription.EMPTY
   #entries: readonly PresenceEntry<string[]>[] | undefined
-  /** The index of `#entries`, which is built only for a call. */
+  /** The index of `#entries`, built lazily. */
   #routes: Routes | undefined
   readonly #keeping: Keeping | undefined
   /** The entries of lost instances that may only have stalled. */
@@ -37,12 +39,15 @@ export class RouteWatch {
     this.#node = node
   }
 
-  /** Undefined until the first patterns have arrived. It does not begin to follow them. */
+  /**
+   * The routes, or undefined until the first patterns arrive. Reading this does not start the
+   * watch.
+   */
   get current(): Routes | undefined {
     return (this.#routes ??= this.#entries && new Routes(this.#entries))
   }
 
-  /** As `current`, with the instances that may only have stalled. */
+  /** The routes, including those of lost instances that may only have stalled. */
   get forEvents(): Routes | undefined {
     if (!this.hasAbsent || this.#entries === undefined) return this.current
     return (this.#eventRoutes ??= new Routes([...this.#absent, ...this.#entries]))
@@ -52,12 +57,12 @@ export class RouteWatch {
     return this.#absent.length > 0
   }
 
-  /** Returns whether only lost instances can have a pattern. */
+  /** Returns whether some instance is lost, and no present instance has the pattern. */
   isAbsent(service: string, pattern: string | undefined): boolean {
     return this.hasAbsent && this.current?.ownersOf(service, pattern) === undefined
   }
 
-  /** Returns the best reach among the instances that have a pattern. */
+  /** Returns the best reachability among the instances that have a pattern. */
   reachOf(service: string, pattern: string | undefined): Reach {
     const owners = [...(this.forEvents?.ownersOf(service, pattern)?.values() ?? [])]
     const reaches = new Set(
@@ -91,13 +96,13 @@ export class RouteWatch {
     const flow = this.#keeping?.flow
     const changes = flow?.offlineQueues?.changes.pipe(auditTime(0, flow.mesh.environment.scheduler))
     this.#following.add(changes?.subscribe(() => this.#keepAbsent()))
-    // A member that returns keeps its patterns for a while. No event ends that, so heartbeats
-    // check.
+    // On a bus such as NATS, a returning member's patterns are kept for a while. No event signals
+    // the end of that time, so recheck on each heartbeat.
     const beats = flow?.mesh.busRoster?.beats.pipe(filter(() => this.hasAbsent))
     this.#following.add(beats?.subscribe(() => this.#keepAbsent()))
   }
 
-  /** Stops following, unless a call still waits. A later use begins again. */
+  /** Stops watching, unless a call still waits. The next use restarts the watch. */
   release(): void {
     if (this.#waiting.size > 0) return
     this.#following.unsubscribe()
@@ -113,9 +118,10 @@ export class RouteWatch {
       const reach = offlineQueues.reachOf(entry)
       const association = mesh.peers.get(entry.pid)?.association
       if (reach !== 'up' || association === undefined) return reach !== 'gone'
-      // On a bus, the presence of a member may return later than its association.
+      // Keep the entry: on a bus, a member's presence may arrive after it has reconnected.
       if (mesh.busRoster?.wasApartFrom(entry.pid)) return true
-      // The presence emits later than the records of an instance return.
+      // Check the directory too, which has a returning instance's entries before the presence emits
+      // them.
       return directory
         .recordsOf(association, 'presence')
         .some(({ name, key }) => name === PATTERNS.name && key === entry.key)

@@ -14,16 +14,18 @@ import { notSent } from '../../services/flow/streams/calling/router.ts'
 import { SubjectTrie } from '../../services/flow/topics/subjects.ts'
 import type { PresenceEntry } from '../../services/flow/presence.ts'
 
-/** The key of an entry is a service. Each text of its value is a pattern behind one of `MARKS`. */
+/**
+ * The presence that lists patterns, keyed by service. Each pattern is prefixed with one of `MARKS`.
+ */
 export const PATTERNS: PresenceDefinition<typeof isTexts> = {
   kind: 'presence',
   name: PATTERNS_PRESENCE,
   value: isTexts,
-  // The router waits as long for the first offers.
+  // As long as the router waits for the first service offers.
   syncTimeoutMs: 1_000,
 }
 const MARKS = { message: 'm', event: 'e', fanOut: 'a' }
-/** MessagePack needs at most this many bytes before a list or a text of an entry. */
+/** Maximum size of the MessagePack header of an entry's array or string. */
 const HEADER_BYTES = 3
 /** A longer pattern does not fit in an entry, so only a client with `service` reaches it. */
 export const PATTERN_BYTES_MAX = 1_000
@@ -39,12 +41,14 @@ export interface Route {
 }
 
 interface Announced {
-  /** All instances that have announced anything. Those of releases without routes are missing. */
+  /** All instances that have announced an entry. Older releases announce none, and are missing. */
   readonly owners: Route['owners']
   readonly routes: Map<string, Route>
 }
 
-/** Announces a server's patterns while subscribed. `track` would hold kilobytes for each entry. */
+/**
+ * Announces a server's patterns while subscribed. Avoids `track`, which costs kilobytes per entry.
+ */
 export function announce(
   node: ClusterNode,
   { service, fanOut }: { readonly service: string; readonly fanOut?: boolean | undefined },
@@ -63,7 +67,8 @@ export function announce(
 }
 
 /**
- * Many patterns share an entry, because all nodes hold it. A server without any has an empty one.
+ * Packs patterns into few entries, because every node stores them. Without patterns, it returns one
+ * empty entry.
  */
 function entriesOf(handlers: ReadonlyMap<unknown, MessageHandler>, eventMark: string): string[][] {
   let entry: string[] = []
@@ -83,13 +88,13 @@ function entriesOf(handlers: ReadonlyMap<unknown, MessageHandler>, eventMark: st
   return entries
 }
 
-/** Nest also registers a handler that has no pattern. */
+/** Returns whether a pattern can be announced. Nest also registers handlers without a pattern. */
 export function canAnnounce(pattern: unknown): pattern is string {
   if (typeof pattern !== 'string' || !pattern.isWellFormed()) return false
   return Buffer.byteLength(pattern) <= PATTERN_BYTES_MAX
 }
 
-/** The announced patterns at one moment. */
+/** A snapshot of the announced patterns. */
 export class Routes {
   readonly #services = new Map<string, Announced>()
   readonly #matching = new SubjectTrie<Route>()
@@ -105,7 +110,7 @@ export class Routes {
     }
   }
 
-  /** Returns the routes that match: the most specific first, and equal ones by their service. */
+  /** Returns the matching routes, most specific first, with ties ordered by service name. */
   find(subject: string): readonly Route[] {
     return this.#matching.match(subject)
   }

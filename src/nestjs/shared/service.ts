@@ -26,14 +26,17 @@ import { A_TEXT } from '../../common/handlers/service-rules.ts'
 /** A call of `send` or `emit`. */
 export interface Packet {
   readonly pattern: string
-  /** What a client without `service` was given. It differs from a `pattern` with wildcards. */
+  /**
+   * The pattern that a client without `service` was called with. `pattern` may have wildcards
+   * instead.
+   */
   readonly subject?: string | undefined
   readonly data?: unknown
   readonly metadata?: Record<string, string> | undefined
   readonly isEvent?: true | undefined
-  /** Set on a request whose handler outlasts its caller. */
+  /** Set on a request whose handler keeps running if the caller unsubscribes. */
   readonly isDecoupled?: true | undefined
-  /** With the sender `from`, it identifies an event that may be sent again. */
+  /** Together with the sender's name `from`, identifies an event that may be resent. */
   readonly id?: number | undefined
   readonly from?: string | undefined
 }
@@ -51,7 +54,7 @@ export type Timing = Pick<CallSetup, 'timeoutMs' | 'graceMs'>
 /** The pattern of a health check. No handler has it, so an instance of any release answers. */
 export const PING = 'rx-cluster/ping'
 
-/** The pattern of several events, whose data lists their texts. */
+/** The pattern of a batch of events. Its data lists their JSON texts. */
 export const BATCH = 'rx-cluster/batch'
 
 const PREFIX = 'nestjs/'
@@ -75,7 +78,7 @@ export function defineService(service: string): Service {
   }
 }
 
-/** Returns a call of a service's stream. */
+/** Builds the setup for one call to a service's stream. */
 export function callSetup(
   { id }: Service,
   { target, value }: Pick<FlowRequest, 'target' | 'value'>,
