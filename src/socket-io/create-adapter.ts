@@ -64,8 +64,8 @@ export function createAdapter(
 ): (namespace: unknown) => base.Adapter {
   if (!isPromiseLike(node)) checkArgument('createAdapter', 'node', node, A_NODE)
   checkOptions('createAdapter', options, OPTIONS)
-  // A peer range would make npm refuse the whole package in a project with an older Socket.IO.
-  // Version 2.5.3 has the base class, but not the types of its messages.
+  // Check at run time, because a peer dependency range would make npm refuse this whole package
+  // beside an older Socket.IO. Version 2.5.3 has the base class, but no `MessageType`.
   if (base.ClusterAdapter === undefined || base.MessageType === undefined) {
     throw new ClusterError(
       'TRANSPORT_UNAVAILABLE',
@@ -76,13 +76,16 @@ export function createAdapter(
   const hub = new Hub(options.topic ?? 'socket.io', options.missed)
   if (isPromiseLike(node)) void connectLater(hub, node)
   else hub.connect(node)
-  // Socket.IO calls this with `new`, which an arrow function refuses.
+  // Not an arrow function, because Socket.IO calls it with `new`.
   return function adapterOf(namespace) {
     return new NamespaceAdapter(namespace, hub, options.emitOnly === true)
   }
 }
 
-/** Waiting for the promise handles its rejection, so this throws again: a lone server would look well. */
+/**
+ * Connects the hub once the node has joined. Rethrows a failure as an unhandled rejection, or an
+ * isolated server would look healthy.
+ */
 async function connectLater(hub: Hub, joining: PromiseLike<ClusterNode>): Promise<void> {
   try {
     const node = await joining

@@ -1,9 +1,11 @@
-/** The default of the option `missed`. */
+/** The default for the `missed` option: warns about missed broadcasts. */
 import type { Pid } from '../common/model/pid.ts'
 import type { Environment } from '../common/ports/environment.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
 
-/** An overflow causes many gaps in a row. After this long without one, the outage is over. */
+/**
+ * An outage is over after this long without a gap. One queue overflow causes many gaps in a row.
+ */
 const QUIET_MS = 10_000
 
 /** Returns a sink that warns once per peer and outage. */
@@ -16,7 +18,7 @@ export function gapWarnings(
     if (count === 0) return
     const nowMs = environment.monotonicMs()
     for (const [one, lastMs] of lastGapsMs) if (nowMs - lastMs > QUIET_MS) lastGapsMs.delete(one)
-    // One overflow is reported many times, so only its first report warns. Every loss warns.
+    // Warn only for the first of an overflow's many reports, but for every lost node.
     const isKnown = reason === 'dropped' && lastGapsMs.has(pid)
     lastGapsMs.set(pid, nowMs)
     if (isKnown) return

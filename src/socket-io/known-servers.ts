@@ -1,18 +1,21 @@
-/** Which adapters a request must wait for. */
+/** Tracks the adapters that a request must wait for. */
 import type { ServerId } from 'socket.io-adapter'
 import type { Pid } from '../common/model/pid.ts'
 
-/** An adapter whose goodbye was in a gap is forgotten once it has missed two heartbeats. */
+/** The heartbeats that an adapter may miss before it is forgotten, in case its goodbye was lost. */
 const SILENT_BEATS_MAX = 2
 
 interface Known {
   readonly pid: Pid
   silentBeats: number
-  /** Whether its hub reads rosters. That of an older release needs a heartbeat of each adapter. */
+  /**
+   * Whether the adapter's hub understands rosters (lists of adapters). Older releases need one
+   * heartbeat per adapter.
+   */
   readsRosters: boolean
 }
 
-/** The adapters that a hub has heard, by namespace. */
+/** The adapters that a hub has received messages from, by namespace. */
 export class KnownServers {
   readonly #namespaces = new Map<string, Map<ServerId, Known>>()
   readonly #onRemoved: (uid: ServerId, isLost: boolean) => void
@@ -31,7 +34,7 @@ export class KnownServers {
     return true
   }
 
-  /** Returns the adapters of a namespace, except the one that asks. */
+  /** Returns the adapters of a namespace, except `uid`. */
   beside(nsp: string, uid: ServerId): ServerId[] {
     return [...(this.#namespaces.get(nsp)?.keys() ?? [])].filter((other) => other !== uid)
   }
@@ -56,7 +59,10 @@ export class KnownServers {
     this.#broken.delete(pid)
   }
 
-  /** Returns whether a node that sends no roster has announced a namespace. */
+  /**
+   * Returns whether a node runs an older release without rosters, and has an adapter for a
+   * namespace.
+   */
   hasOlder(nsp: string, pid: Pid): boolean {
     const servers = [...(this.#namespaces.get(nsp)?.values() ?? [])]
     return servers.some((one) => one.pid === pid && !one.readsRosters)
@@ -73,7 +79,10 @@ export class KnownServers {
     known.readsRosters ||= readsRosters
   }
 
-  /** Counting, unlike a clock, does not blame the others for a stall of this process. */
+  /**
+   * Forgets silent adapters. It counts heartbeats rather than time, so that a local stall does not
+   * expire them.
+   */
   beat(): void {
     this.forget((known) => ++known.silentBeats > SILENT_BEATS_MAX)
   }

@@ -1,4 +1,7 @@
-/** A link that goes down may only have been reset, and an answer without its server would be wrong in silence. */
+/**
+ * Waits briefly for a link that goes down. It may only have been reset, and a result that omits its
+ * servers would be silently wrong.
+ */
 import { type Observable, type SchedulerLike, filter, finalize, mergeMap } from 'rxjs'
 import { pairwise, takeUntil, tap, timer } from 'rxjs'
 import type { Links } from '../common/model/peer.ts'
@@ -6,7 +9,7 @@ import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { KnownServers } from './known-servers.ts'
 
-/** After a reset, a TLS link on a busy host is back within 0.8 s. */
+/** How long to wait for a link to recover. After a reset, TLS on a busy host takes up to 0.8 s. */
 const BREAK_MS = 1_000
 
 /** Forgets the servers of a node once its link has been down for `BREAK_MS`, or it has left. */
@@ -37,7 +40,7 @@ export function followBreaks(
   )
 }
 
-/** An unresponsive node may still answer. */
+/** Returns whether a link is down. An unresponsive node is not, because it may still answer. */
 function isDown(links: Links, pid: Pid): boolean {
   return links.get(pid)?.state === 'down'
 }

@@ -1,4 +1,6 @@
-/** The adapter of one namespace. Socket.IO's base class answers the others, and the hub asks them. */
+/**
+ * The adapter of one namespace. Socket.IO's base class answers requests, and the hub sends them.
+ */
 import { noop } from 'rxjs'
 import type { Namespace } from 'socket.io'
 import * as base from 'socket.io-adapter'
@@ -11,20 +13,26 @@ import { EMITTER_UID } from './wire.ts'
 type Options = base.BroadcastOptions
 type RequestOptions = Pick<RequestSpec, 'timeoutMs' | 'onResponse' | 'onEnded'>
 
-/** That of Socket.IO's own adapters. */
+/** The default request timeout, as in Socket.IO's own adapters. */
 const TIMEOUT_MS = 5_000
 const DONE = Promise.resolve()
-/** This module must load with any version, so that `createAdapter` can explain what is missing. */
+/**
+ * Falls back to `Object` on an old `socket.io-adapter`, so that `createAdapter` can load and
+ * explain the problem.
+ */
 const Base = base.ClusterAdapter ?? Object
 
 /**
- * The base class applies a broadcast or a change of rooms to its own sockets only after a promise,
- * so a later `socket.emit` or `socket.disconnect` would overtake it. This class applies them at once.
+ * Unlike its base class, this adapter applies broadcasts and room changes to local sockets
+ * synchronously. Otherwise a later `socket.emit` or `socket.disconnect` would overtake them.
  */
 export class NamespaceAdapter extends Base implements Member {
   readonly #hub: Hub
   readonly #emitOnly: boolean
-  /** An emitter and a closed server still send, but nobody must wait for them. */
+  /**
+   * Whether other servers wait for this adapter's answers. False if emit-only or closed, though it
+   * can still send.
+   */
   #isMember: boolean
 
   constructor(namespace: unknown, hub: Hub, emitOnly: boolean) {
@@ -35,7 +43,7 @@ export class NamespaceAdapter extends Base implements Member {
     if (this.#isMember) hub.add(this)
     // oxlint-disable-next-line no-underscore-dangle -- Socket.IO names `_opts`
     if (!(namespace as Namespace).server._opts?.connectionStateRecovery) return
-    // This private method would give each broadcast of another server an empty last argument.
+    // Disable this private method, which would append an empty argument to each remote broadcast.
     Object.assign(this, { addOffsetIfNecessary: noop })
     hub.warn(
       'the Socket.IO option connectionStateRecovery recovers nothing, because no node keeps past ' +
@@ -115,8 +123,9 @@ export class NamespaceAdapter extends Base implements Member {
   }
 
   /**
-   * Socket.IO expects a count of clients from each server that is known now, although a first request
-   * finds more. So the first count covers all clients. Without it, Socket.IO reports a timeout.
+   * Socket.IO expects one client count per currently known server, but the first request may
+   * discover more servers. So this reports the total as the first count, and 0 for the rest. If
+   * answers are missing, it reports no count, and Socket.IO times out.
    */
   override broadcastWithAck(
     packet: unknown,
@@ -127,7 +136,7 @@ export class NamespaceAdapter extends Base implements Member {
     const { local = false, timeout = 0 } = options.flags ?? {}
     const servers = this.#serverCount
     let clients = 0
-    /** This server, and the others together. */
+    /** The counts still awaited: one from this server, and one for all other servers together. */
     let uncounted = local ? 1 : 2
     const counted = (own: number): void => {
       clients += own
@@ -198,9 +207,9 @@ export class NamespaceAdapter extends Base implements Member {
     data: object,
     { timeoutMs, onResponse, onEnded }: RequestOptions,
   ): void {
-    // Without the count of a lost server, Socket.IO waits for its timeout in any case.
+    // If a lost server's client count is missing, Socket.IO waits for its timeout anyway.
     const outlastsLoss = type === base.MessageType.BROADCAST
-    // A spread that is followed by further fields would cost a tenth of a request.
+    // List the fields: a spread followed by more fields would make a request 10% slower.
     const spec = {
       nsp: this.namespace,
       uid: this.uid,

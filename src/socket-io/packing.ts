@@ -1,4 +1,7 @@
-/** Socket.IO gives its clients JSON and binary parts, so the clients of other nodes get the same. */
+/**
+ * Serializes messages as JSON plus binary parts, as Socket.IO does, so that local and remote
+ * clients get the same data.
+ */
 import * as base from 'socket.io-adapter'
 import type { ClusterMessage, ClusterResponse, MessageType, ServerId } from 'socket.io-adapter'
 import { isDate } from '../common/base/built-ins.ts'
@@ -15,7 +18,7 @@ export type Packed = readonly [
   parts: readonly Uint8Array[],
 ]
 
-/** The only key of an object that stands for a binary part. Its value is the part's index. */
+/** The key of the placeholder object that replaces a binary part. Its value is the part's index. */
 const PART = '\0part'
 
 /** The schema of the topic. */
@@ -36,7 +39,7 @@ export function isResponse(type: MessageType): boolean {
   )
 }
 
-/** @throws if JSON cannot hold the message */
+/** @throws if the message cannot be serialized as JSON */
 export function pack(message: Message): Packed {
   const parts: Uint8Array[] = []
   const isForClients = message.type === base.MessageType.BROADCAST
@@ -44,7 +47,7 @@ export function pack(message: Message): Packed {
   return [message.nsp, message.uid, message.type, JSON.stringify(data), parts]
 }
 
-/** Returns a message of its own for each call, because the base class changes it. */
+/** Returns a fresh message on each call, because the base class mutates it. */
 export function unpack([nsp, uid, type, json, parts]: Packed): Message {
   const revive = (_key: string, value: { [PART]?: number } | null): unknown => {
     const part = typeof value?.[PART] === 'number' ? parts[value[PART]] : undefined
@@ -55,9 +58,10 @@ export function unpack([nsp, uid, type, json, parts]: Packed): Message {
 }
 
 /**
- * Moves the binary values to `parts`, and copies only the objects that hold one, or a `toJSON`.
- *
- * @param isForClients whether it looks into the result of a `toJSON`, as Socket.IO does for local clients
+ * Replaces binary values with placeholders, and moves them to `parts`. Copies only the objects that
+ * change.
+ * @param isForClients whether to search the results of `toJSON` too, as Socket.IO does for local
+ *   clients
  */
 function withoutBinaries(value: unknown, parts: Uint8Array[], isForClients: boolean): unknown {
   if (typeof value !== 'object' || value === null) return value

@@ -1,6 +1,6 @@
 /**
- * A request to the other servers. Socket.IO's base class has its own requests, but they end with
- * their adapter, and miss a server that leaves between their count and their start.
+ * A request to the other servers. It replaces the base class's requests, which end when their
+ * adapter closes, and do not notice a server that leaves between being counted and being asked.
  */
 import { Subscription, timer } from 'rxjs'
 import * as base from 'socket.io-adapter'
@@ -13,16 +13,21 @@ export interface RequestSpec {
   readonly nsp: string
   readonly uid: base.ServerId
   readonly timeoutMs: number
-  /** Whether it waits until its timeout for a server that is lost after the request has left. */
+  /**
+   * Whether to keep waiting, until the timeout, for a server that is lost after the request was
+   * sent.
+   */
   readonly outlastsLoss: boolean
   readonly onResponse: (response: base.ClusterResponse) => void
-  /** Called at once, so that no later message of the last server passes its answer. */
+  /**
+   * Called synchronously, so that later messages from the last server cannot overtake its answer.
+   */
   readonly onEnded: (outcome: Outcome) => void
 }
 
 /** How a request has ended. */
 export interface Outcome {
-  /** Whether the timeout or the close of the own node came before an answer. */
+  /** Whether the request timed out, or this node closed, before all answers arrived. */
   readonly isPartial: boolean
   /** Set if answers are missing at the timeout, or at the close of the node. */
   readonly error?: Error
@@ -36,15 +41,18 @@ export class Request {
   readonly #servers: KnownServers
   readonly #onEnded: (outcome: Outcome) => void
   readonly #startMs = defaultScheduler.now()
-  /** The servers whose links were down when it was sent. */
+  /** The servers whose links were down when the request was sent. */
   #unreached: readonly base.ServerId[] = []
-  /** Undefined until it has been sent. */
+  /** The servers that have not answered. Undefined until the request is sent. */
   #missing: Set<base.ServerId> | undefined
-  /** Those of the missing servers that count as lost. */
+  /** The servers in `#missing` that are lost. */
   readonly #lost = new Set<base.ServerId>()
-  /** The acknowledgements that the clients of other servers still owe. */
+  /** The number of outstanding acknowledgements from the clients of other servers. */
   #owed = 0
-  /** Each server's share of `#owed`, while it has one and has not closed. */
+  /**
+   * The outstanding acknowledgements per server. Servers that have none, or have closed, are
+   * omitted.
+   */
   readonly #owedBy = new Map<base.ServerId, { readonly pid: Pid; readonly count: number }>()
 
   constructor(spec: RequestSpec, servers: KnownServers, onEnded: (outcome: Outcome) => void) {
@@ -58,7 +66,10 @@ export class Request {
     return this.#missing !== undefined || this.lifetime.closed
   }
 
-  /** Returns whether only lost or closed servers owe an answer. No close waits for those. */
+  /**
+   * Returns whether all outstanding answers are from lost or closed servers. A closing node does
+   * not wait for those.
+   */
   isStranded(hasLeft: (pid: Pid) => boolean): boolean {
     if (this.#missing?.size !== this.#lost.size) return false
     return [...this.#owedBy.values()].every(({ pid }) => hasLeft(pid))
@@ -71,7 +82,10 @@ export class Request {
     this.#check()
   }
 
-  /** Gives the servers whose links are down half of the timeout, so that the others' answers count. */
+  /**
+   * Waits only half of the timeout for servers whose links are down, so that the request can
+   * succeed without them.
+   */
   waitOutBreaks(): void {
     const leftMs = this.spec.timeoutMs / 2 - Math.max(0, defaultScheduler.now() - this.#startMs)
     if (leftMs <= 0) return this.stopAwaitingBroken()
@@ -90,7 +104,10 @@ export class Request {
     this.#stopAwaiting(response.uid)
   }
 
-  /** Goes on without a server. */
+  /**
+   * Stops waiting for a server. With `outlastsLoss`, a server that is lost after the send is only
+   * marked as lost.
+   */
   stopAwaiting(uid: base.ServerId, isLost: boolean): void {
     if (isLost && this.spec.outlastsLoss && !this.#unreached.includes(uid)) {
       if (this.#missing?.has(uid)) this.#lost.add(uid)

@@ -1,5 +1,6 @@
 /**
- * Keeps messages in order while the node joins, or while a first request waits for the servers.
+ * Keeps messages in order while the node joins, or while the first request waits to discover the
+ * servers.
  *
  * A `local` request never waits.
  */
@@ -7,18 +8,18 @@ import { RingQueue } from '../common/base/ring-queue.ts'
 import type { Packed } from './packing.ts'
 import type { Request } from './request.ts'
 
-/** What Redis keeps for a subscriber by default. */
+/** The queue's size limit. It matches Redis's default output buffer limit for a subscriber. */
 export const QUEUE_MIB_MAX = 32
-/** What an entry is counted as, beside its data. */
+/** The estimated memory overhead of an entry, in addition to its data. */
 const ENTRY_BYTES = 256
 
-/** A message, and the request that it asks. */
+/** A message to send, with its request if it expects answers. */
 export interface Outgoing {
   readonly packed: Packed
   readonly request?: Request | undefined
 }
 
-/** The messages that wait. */
+/** A queue of unsent messages. */
 export class SendQueue {
   readonly #entries = new RingQueue<Outgoing>()
   #bytes = 0
@@ -33,7 +34,7 @@ export class SendQueue {
 
   push({ packed, request }: Outgoing): void {
     const [nsp, uid, type, json, parts] = packed
-    // The sender may reuse its buffers.
+    // Copy the binary parts, because the sender may reuse its buffers.
     const copies = parts.map((part) => part.slice())
     this.#entries.push({ packed: [nsp, uid, type, json, copies], request })
     this.#bytes += sizeOf(packed)

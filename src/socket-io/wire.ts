@@ -1,9 +1,9 @@
 /**
  * Carries the messages of all namespaces over one topic.
  *
- * Listeners for each namespace would save traffic. But a dynamic namespace opens with its first
- * client, and would miss broadcasts until the other nodes know its listener. The wire hears
- * everything, so it also knows at once which other servers have a new adapter's namespace.
+ * A listener per namespace would save traffic. But a dynamic namespace opens with its first client,
+ * and would miss broadcasts until the other nodes know its listener. With one topic, a new adapter
+ * also knows at once which other servers have its namespace.
  */
 import { NEVER, Subject, type Subscription, auditTime, filter, interval } from 'rxjs'
 import { merge, noop, pairwise, tap } from 'rxjs'
@@ -26,47 +26,58 @@ import { type Packed, isPacked } from './packing.ts'
 const ALL = 'all'
 /** A sender with this uid does not count as a server that answers. */
 export const EMITTER_UID = 'emitter'
-/** That of Socket.IO's own adapters, on which older releases rely. */
+/** The heartbeat interval of Socket.IO's own adapters. Older releases rely on it. */
 const HEARTBEAT_MS = 5_000
-/** Keeps a part of a roster at a few kilobytes, below any usual `maxMessageBytes`. */
+/**
+ * Maximum number of adapters per heartbeat, to keep it at a few kilobytes, below any usual
+ * `maxMessageBytes`.
+ */
 const ROSTER_LENGTH = 64
 
 /** The namespace and the uid of an adapter. */
 export type Name = readonly [nsp: string, uid: base.ServerId]
 
-/** The data of a heartbeat or a greeting. Older releases send null, and ignore it. */
+/**
+ * A list of a hub's adapters, sent in parts as heartbeat data. Older releases send null, and ignore
+ * it.
+ */
 interface Roster {
   readonly names?: readonly Name[]
   readonly isLast?: boolean
 }
 
-/** The hub, as its wire sees it. */
+/** The part of `Hub` that `Wire` calls. */
 export interface WireHost {
   readonly servers: KnownServers
   names(): Name[]
   onMessage(pid: Pid, packed: Packed): void
   onGap(gap: Missed): void
-  /** The result of `knows` may have changed. */
+  /** Called when the result of `Wire.knows` may have changed. */
   onFound(): void
   onHeartbeat(): void
   onClosed(): void
   onUnsent(reason: string): void
 }
 
-/** A hub's use of its node. */
+/** Sends and receives a hub's messages through its node, and discovers the other servers. */
 export class Wire {
   readonly node: ClusterNode
   readonly flow: Flow
   readonly #topic: TopicDefinition<typeof isPacked>
   readonly #host: WireHost
   /**
-   * The lookup of the running servers. It lasts from the start of listening until they are presumed
-   * to have answered.
+   * The initial discovery of the running servers. Undefined once all are presumed to have answered.
    */
   #lookup: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
-  /** The peers that have come up or were lost. A greeting reaches them once their listeners are known. */
+  /**
+   * The peers that have come up or were lost. Each is asked for its adapters once its listeners are
+   * known.
+   */
   readonly #ungreeted = new Set<Pid>()
-  /** After a long stall of this node: the peers whose hubs have not answered on a confirmed connection. */
+  /**
+   * After a long stall of this node, the peers whose hubs have not yet answered on a confirmed
+   * connection.
+   */
   readonly #unconfirmed = new Set<Pid>()
 
   constructor(node: ClusterNode, name: string, host: WireHost) {
@@ -76,7 +87,7 @@ export class Wire {
     this.#host = host
   }
 
-  /** Whether some of the other servers may have given this node up during its stall. */
+  /** Whether this node has just stalled, and other servers may still consider it lost. */
   get isWaking(): boolean {
     if (!this.flow.mesh.holdsCalls) return false
     this.flow.mesh.noticeStall()
@@ -106,7 +117,7 @@ export class Wire {
       publishOne(this.node, this.#topic, subject, packed)
     } catch (error) {
       const type = packed[2]
-      // Only a closed node refuses these, and the other nodes have seen it leave.
+      // Do not warn: these fail only on a closed node, whose peers already know that it has left.
       if (type === base.MessageType.HEARTBEAT || type === base.MessageType.ADAPTER_CLOSE) return
       this.#host.onUnsent(messageOf(error))
     }
@@ -129,14 +140,14 @@ export class Wire {
       lookup.isReady = true
       this.#greet()
     }
-    // A sink that throws must not end the listener.
+    // Pass gaps through a Subject, so that a `missed` sink that throws cannot end the listener.
     const gaps = new Subject<Missed>()
     const lifetime = gaps.subscribe((gap) => this.#onGap(gap))
     const messages = merge(
-      // The second listener gets the gaps of the whole topic.
+      // Ignore gaps here: the listener below receives them for the whole topic.
       listen(node, this.#topic, `${node.pid}`, { missed: noop }),
       listen(node, this.#topic, ALL, { ready, missed: gaps }),
-      // Other nodes report the loss of this one only while it counts as a publisher.
+      // Stay registered as a publisher, or other nodes would not report losing this node.
       NEVER.pipe(publish(node, this.#topic, ALL)),
     )
     const returns = node.links.pipe(
@@ -148,7 +159,7 @@ export class Wire {
     )
     const chances = merge(returns, gaps, this.flow.directory.answers).pipe(
       filter(() => this.#ungreeted.size > 0),
-      // The directory emits while it is still taking in a peer.
+      // Defer, because the directory emits while it is still adding a peer.
       auditTime(0, this.flow.mesh.environment.scheduler),
     )
     const beats = interval(HEARTBEAT_MS, this.flow.mesh.environment.scheduler)
@@ -168,12 +179,15 @@ export class Wire {
       }),
     )
     lifetime.add(() => servers.forget(() => true))
-    // One silent peer delays `ready`, while the others could answer.
+    // Greet without waiting for `ready`, which a single silent peer can delay.
     this.#greet()
     return lifetime
   }
 
-  /** Asks hubs for their rosters, and gives them its own: a loss may have been noticed at one end only. */
+  /**
+   * Asks other hubs for their adapter lists. Sends this hub's list too, since only one side may
+   * have noticed a loss.
+   */
   #greet(subject: string = ALL): void {
     if (this.flow.isEnded) return
     this.send(['', EMITTER_UID, base.MessageType.INITIAL_HEARTBEAT, '{}', []], subject)
@@ -204,7 +218,8 @@ export class Wire {
   }
 
   #beat(index: number): void {
-    // A start-up that blocks its thread may have read no answer before the first beat.
+    // End the lookup at the second heartbeat: a blocking startup may have read no answer before the
+    // first.
     if (index === 1) this.endLookup()
     this.#host.servers.beat()
     this.#sendRoster(!this.#host.servers.allReadRosters)
@@ -239,7 +254,8 @@ export class Wire {
     if (isLast) lookup?.answered.add(pid)
     if (lookup === undefined || lookup.isDue) return
     lookup.isDue = true
-    // The roster of a second hub on that node follows in the same task.
+    // Check in a later task, because a second hub on that node may send its adapter list in this
+    // task.
     runTask(this.flow.mesh.environment, () => {
       lookup.isDue = false
       if (this.knows('')) this.endLookup()
@@ -248,11 +264,12 @@ export class Wire {
   }
 
   #onGap(gap: Missed): void {
-    // A count of 0 ends a replay, in which no adapter's message is missing.
+    // A count of 0 means that messages were only delayed, and none is missing.
     if (gap.reason === 'lost' && gap.count !== 0) {
-      // Messages that waited here until after the link was down have made the node's adapters known
-      // again, so they are forgotten once more. But after a split, this report only ends a replay.
-      // The node is back then, and forgetting its adapters would end the requests that wait for them.
+      // Forget the node's adapters again, because messages that were still queued here when the
+      // link went down have re-added them. The exception is a healed partition, where this report
+      // only ends a replay. The node is back then, and forgetting its adapters would end the
+      // requests that wait for them.
       const isBack = this.flow.mesh.peers.get(gap.pid)?.association?.hasResumedSplit === true
       if (!isBack) this.#host.servers.forget(({ pid }) => pid === gap.pid)
       this.#ungreeted.add(gap.pid)
