@@ -6,18 +6,24 @@ import type { Revision } from '../state/store-command.ts'
 import type { StoreState } from '../state/store-state.ts'
 import { compactedError } from '../client/shared/store-access.ts'
 
-/** Waiters learn their position after this many changes of other keys, well before compaction. */
+/**
+ * Wake all waiters after this number of changes, even to other keys, so that their positions
+ * advance well before compaction.
+ */
 const PROGRESS_CHANGES = 2_000
 
-/** The changes of one replica. */
+/** Serves the changes of one replica to watches. */
 export class ChangeSource {
   readonly #replica: { readonly state: StoreState }
   readonly #index = new PrefixIndex<Subscriber<void>>()
-  /** With the revision that each waits for. */
+  /** Maps each waiter to the revision that it waits for. */
   readonly #waiters = new Map<Subscriber<void>, Revision>()
-  /** The oldest revisions that readers have asked for since the last sweep, and before it. */
+  /**
+   * The oldest revision that readers have asked for, in the current sweep period and in the
+   * previous one.
+   */
   #needed: [Revision, Revision] = [Infinity, Infinity]
-  /** The first revision that the scheduled notification looks at. */
+  /** The first revision that the scheduled `#notify` will check. Undefined if none is scheduled. */
   #unseen: Revision | undefined
   #progressAt: Revision = 0
 
@@ -26,7 +32,7 @@ export class ChangeSource {
     this.onRestored()
   }
 
-  /** Retains the changes from a revision on, until the second sweep from now. */
+  /** Keeps the changes from revision `first` on, until `sweep` has been called twice. */
   retain(first: Revision): void {
     this.#needed[0] = Math.min(this.#needed[0], first)
   }
@@ -45,7 +51,7 @@ export class ChangeSource {
     return batch
   }
 
-  /** Emits once when there is something to read, now or later. */
+  /** Emits once, as soon as there is something to read from revision `first` on. */
   whenChanged(prefixes: readonly string[], first: Revision): Observable<void> {
     return new Observable((subscriber) => {
       const found = readChanges(this.#replica.state, prefixes, first, () => false)
@@ -62,7 +68,9 @@ export class ChangeSource {
     })
   }
 
-  /** Called before a command is applied. Waiters wake once for all commands of a task. */
+  /**
+   * Called before each command is applied. Schedules one notification for all commands of a task.
+   */
   onCommand(): void {
     if (this.#unseen !== undefined || this.#waiters.size === 0) return
     const first = (this.#unseen = this.#replica.state.revision + 1)

@@ -1,10 +1,14 @@
-/** Notices that a store outgrows its heap. All replicas hold the same data, so they die together. */
+/**
+ * Warns when a store outgrows the heap. All replicas hold the same data, so they would crash
+ * together.
+ */
 import type { Warn } from '../client/shared/store-access.ts'
 import type { StoreState } from '../state/store-state.ts'
 
 /**
- * A replica that loads its leader's snapshot holds two states. In `bench -- store-memory --loading`,
- * it runs out of heap from a share of about a third. The warning comes before half of that.
+ * The fraction of the heap at which to warn. A replica holds two states while it loads the leader's
+ * snapshot, and in `bench -- store-memory --loading` it runs out of memory from about a third. This
+ * is less than half of that.
  */
 const WARNING_SHARE = 0.15
 
@@ -13,13 +17,13 @@ const FEWER_LEASES =
   'hold fewer locks and leases, keep fewer keys with ttlMs, and write them less often (with a ' +
   'member or client of an older release, the leases of rewritten keys stay for their whole ttlMs)'
 
-/** Compares a store with the heap of its replica. */
+/** Compares the size of a store with the process's heap limit. */
 export class HeapWatch {
   readonly #limitBytes: number | undefined
   readonly #warn: Warn
   #hasWarned = false
 
-  /** @param limitBytes undefined if the heap does not count, as in a simulation */
+  /** @param limitBytes the heap limit, or undefined to disable the check, as in a simulation */
   constructor(limitBytes: number | undefined, warn: Warn) {
     this.#limitBytes = limitBytes
     this.#warn = warn
@@ -29,7 +33,10 @@ export class HeapWatch {
     return this.#limitBytes && heapBytes / this.#limitBytes
   }
 
-  /** Warns once. It is cheap enough for every command: a heap can fill up within seconds. */
+  /**
+   * Warns once if the store is too large. Runs after every command, because it is cheap and a heap
+   * can fill up within seconds.
+   */
   check(state: StoreState): void {
     if (this.#hasWarned || (this.shareOf(state) ?? 0) < WARNING_SHARE) return
     this.#hasWarned = true

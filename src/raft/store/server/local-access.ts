@@ -45,12 +45,18 @@ import type { StoreRecord } from '../state/store-record.ts'
 import type { StoreReplica } from './store-machine.ts'
 import type { StoreState } from '../state/store-state.ts'
 
-/** A listing lets timers and sockets run after this much: decoding it takes tens of milliseconds. */
+/**
+ * Page size of a listing, which yields to the event loop between pages. Decoding one page takes
+ * tens of milliseconds.
+ */
 const PAGE_BYTES = 4 * 1024 * 1024
-/** The other members may be closing too. */
+/**
+ * Timeout of the leadership transfer on close. It is short, because the other members may be
+ * closing too.
+ */
 const HAND_OVER_MS = 500
 
-/** The access of a process that has a replica. */
+/** The `StoreAccess` of a process that has a replica. */
 export class LocalAccess implements StoreAccess {
   readonly group: string
   readonly warn: Warn
@@ -60,7 +66,7 @@ export class LocalAccess implements StoreAccess {
   readonly #replica: StoreReplica
   readonly #source: ChangeSource
   readonly #scheduler: SchedulerLike
-  /** Errors when no more changes will come. */
+  /** Errors when the replica has closed or been removed, so that no more changes will come. */
   readonly #stopped: Observable<never>
 
   constructor(replica: StoreReplica, source: ChangeSource, scheduler: SchedulerLike, warn: Warn) {
@@ -137,13 +143,14 @@ export class LocalAccess implements StoreAccess {
   handOver(): Observable<unknown> {
     const transfer = defer(() => {
       const { role, voters } = this.#replica.status.value
-      // The new leader must apply the notice of leaving while it still has a link to this node.
+      // After the transfer, wait for a read. The new leader must apply this node's `leaving`
+      // renewals while it still has a link to this node.
       const applied = this.#replica.query(() => undefined)
       return role === 'leader' && voters.length > 1
         ? concat(this.#replica.transfer(), applied)
         : EMPTY
     })
-    // If it fails, the others elect a leader by themselves.
+    // Ignore a failed transfer, because the other members then elect a leader.
     return onErrorResumeNext(transfer).pipe(takeUntil(timer(HAND_OVER_MS, this.#scheduler)))
   }
 

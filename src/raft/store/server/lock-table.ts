@@ -8,13 +8,14 @@ import type { StoreState } from '../state/store-state.ts'
 import { lockKey } from '../state/store-record.ts'
 
 const NEXT_MAX = 8
-/** Upper bounds for one lock in a reply. */
+/** Upper bounds for the size of one lock in a reply. */
 const LOCK_BYTES = 1_400
 const LOCK_VALUES = 32
 
 /**
- * Clients put their pid on `lock` and `renew` commands. It stays outside the replicated state, which
- * members of every release must agree on, so after a snapshot the next renewal supplies it.
+ * Tracks which node owns each lock's lease, from the pid that clients add to `lock` and `renew`
+ * commands. The pid is kept out of the replicated state, on which members of every release must
+ * agree. After a snapshot is loaded, the next renewal supplies it again.
  */
 export class LockTable {
   readonly ages = new LockAges()

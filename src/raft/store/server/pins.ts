@@ -1,4 +1,7 @@
-/** Revisions that clients are listing. A pin keeps replaced entries alive, so pins are bounded. */
+/**
+ * A pin keeps the entries of one revision readable while a client lists them page by page. That
+ * keeps replaced entries in memory, so the number and age of pins are limited.
+ */
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Revision } from '../state/store-command.ts'
 import type { SortedEntries } from '../state/entry-list.ts'
@@ -8,22 +11,22 @@ import type { StoreState } from '../state/store-state.ts'
 const PINS_MAX = 16
 const AGE_MS_MAX = 600_000
 const IDLE_MS_MAX = 30_000
-/** The idle time after which a pin yields to a listing that waits for one. */
+/** The idle time after which a pin is evicted if another listing needs its slot. */
 const YIELD_MS = 5_000
 
 interface Pin {
   readonly entries: SortedEntries<StoreRecord>
   listings: number
-  /** When its latest listing began. */
+  /** When the latest listing of this revision began. */
   pinnedMs: number
   usedMs: number
 }
 
-/** The pins of one replica. Listings of the same revision share one. */
+/** The pinned revisions of one replica. Listings of the same revision share a pin. */
 export class Pins {
   readonly #pins = new Map<Revision, Pin>()
 
-  /** Pins the present revision for one listing. Returns false if all pins are in use. */
+  /** Pins the current revision for one listing. Returns false if the limit of pins is reached. */
   add({ revision, sorted }: StoreState, nowMs: number): boolean {
     const pin = this.#pins.get(revision)
     if (pin === undefined && this.#pins.size >= PINS_MAX) {
@@ -45,7 +48,7 @@ export class Pins {
     return pin.entries
   }
 
-  /** One listing has read its last page. */
+  /** Releases the pin for a listing that has read its last page. */
   release(revision: Revision): void {
     const pin = this.#pins.get(revision)
     if (pin !== undefined && --pin.listings === 0) this.#pins.delete(revision)

@@ -1,18 +1,18 @@
-/** Counts what goes into one reply or page. */
+/** Tracks the size of one reply or page. */
 import type { StoreRecord } from '../state/store-record.ts'
 import { countValues } from '../state/stored-value.ts'
 
-/** Upper bounds for what a record or an answer needs beyond keys and values. */
+/** Upper bounds for the overhead of one record or answer, excluding keys and values. */
 const ITEM_BYTES = 48
 const ITEM_VALUES = 16
 
-/** The room left in a reply. The first record always fits, so that every reply makes progress. */
+/** The space left in a reply. The first record always fits, so that every reply makes progress. */
 export class ReplyRoom {
   #bytes: number
   #values: number
   #isEmpty = true
 
-  /** @param values for a reply with decoded values */
+  /** @param values the limit on the number of values, for a reply that carries them decoded */
   constructor(bytes: number, values: number = Infinity) {
     this.#bytes = bytes
     this.#values = values

@@ -1,12 +1,14 @@
-/** Drops a restore that does not fit on this replica's disk, before it stops the store. */
+/**
+ * Aborts a restore that does not fit on this replica's disk, before a full disk stops the store.
+ */
 import { EMPTY, type Observable, catchError, filter, map, merge, mergeMap } from 'rxjs'
 import type { StoreCommand } from '../state/store-command.ts'
 import type { StoreReplica } from './store-machine.ts'
 
-/** What a snapshot needs for a key, beside its name and value. */
+/** Overhead per key in a snapshot, excluding the key and its value. */
 export const SAVED_KEY_BYTES = 24
 
-/** Emits the command that drops the restore in progress. */
+/** Emits the `revoke` command that aborts the current restore, if the disk is too small for it. */
 export function restoreRefusals(
   replica: StoreReplica,
   commands: Observable<StoreCommand>,
@@ -17,17 +19,19 @@ export function restoreRefusals(
       replica.disk.measure().pipe(
         filter(({ folderBytes, freeBytes, smallLogBytes }) => {
           const { state } = replica
-          // Until the restore commits, a snapshot has the present keys too. A disk holds two snapshots.
+          // Until the restore commits, a snapshot contains both the current and the restored keys.
+          // The disk must have room for two snapshots.
           const snapshotBytes = state.bytes + SAVED_KEY_BYTES * state.count + bytes
           const isSame = (state.staged?.first ?? 0) >= floor
           return isSame && 2 * snapshotBytes + smallLogBytes > folderBytes + freeBytes
         }),
-        // The replica reports its own end.
+        // Ignore the error, because a replica that has stopped reports that itself.
         catchError(() => EMPTY),
       ),
     ),
   )
-  // A quota, or a disk that others fill, shows only when a snapshot fails.
+  // Also abort when a snapshot runs out of space. Only that reveals a quota, or a disk that other
+  // programs fill.
   return merge(tooLarge, replica.disk.outOfSpace).pipe(
     map(() => replica.state.staged?.lease),
     filter((lease) => lease !== undefined),

@@ -9,10 +9,10 @@ import { storeRequests } from '../client/shared/store-requests.ts'
 
 type Servers = Map<string, StoreServer | undefined>
 
-/** By group. A group whose store has closed stays, without a server. */
+/** Each node's servers, keyed by group. A closed store leaves its group mapped to `undefined`. */
 const serversOf = nodePart((): Servers => new Map())
 
-/** Serves while it is subscribed to. */
+/** Routes the group's requests to `server` while the result is subscribed to. */
 export function serveStore(
   mailbox: GroupMailbox,
   group: string,
@@ -29,7 +29,10 @@ export function serveStore(
   })
 }
 
-/** The handler ends with the node, so that clients of a closed store move on without a timeout. */
+/**
+ * Handles a group's requests until the node closes. Clients of a closed store thus get `CLOSED`,
+ * and try another member without waiting for a timeout.
+ */
 function handleRequests(mailbox: GroupMailbox, group: string, servers: Servers): void {
   handle(
     groupChannel(mailbox, 'store', group),

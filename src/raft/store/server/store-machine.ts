@@ -16,7 +16,7 @@ import type { LockTable } from './lock-table.ts'
 /** The replica of a store. */
 export type StoreReplica = OpenReplica<StoreState, StoreCommand, StoreResult>
 
-/** @param commands gets each valid command, just before it is applied */
+/** @param commands receives each valid command, just before it is applied */
 export function storeMachine(
   commands: Pick<Observer<StoreCommand>, 'next'>,
   locks?: LockTable,

@@ -25,9 +25,9 @@ import type { StoreReplica } from './store-machine.ts'
 import type { StoreState } from '../state/store-state.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** What a message needs around a packed reply. */
+/** Overhead of the message that wraps a packed reply. */
 const WRAPPER_BYTES = 32
-/** A result of the store has a few numbers and names. */
+/** Upper bound for the encoded size of a command's result, which has only a few small fields. */
 const RESULT_BYTES_MAX = 128
 const PACKED_VALUES = 2 ** 18
 
@@ -62,20 +62,23 @@ export class StoreServer {
     this.#scheduler = scheduler
   }
 
-  /** Returns how many nodes watch through this replica. Each polls once for all of its watches. */
+  /**
+   * Returns how many clients watch through this replica. Each uses one poll for all its watches.
+   */
   countWatching(): number {
     const sinceMs = this.#scheduler.now() - CHANGES_MS - ANSWER_MS
     for (const [pid, atMs] of this.#polledMs) if (atMs < sinceMs) this.#polledMs.delete(pid)
     return this.#polledMs.size
   }
 
-  /** Emits the reply, or nothing if the client has stopped waiting by then. */
+  /** Emits the reply, or completes without one if the client's timeout passes first. */
   answer(request: StoreRequest, from: Pid): Observable<StoreReply> {
     if (request.type === 'changes') this.#polledMs.set(from, this.#scheduler.now())
     const askedMs = request.client?.[3]
     const usualMs = request.type === 'transfer' ? 5 * ANSWER_MS : ANSWER_MS
     const replyTimeoutMs = isCount(askedMs) ? Math.min(askedMs, SLOW_ANSWER_MS) : usualMs
-    // Four operators would take a twentieth of the leader's time for a lone read.
+    // Written without operators for speed. Four of them would add 5% to the leader's time for a
+    // single read.
     return new Observable((subscriber) => {
       subscriber.add(
         this.#deadlines.after(this.#scheduler, replyTimeoutMs, () => subscriber.complete()),
@@ -118,11 +121,14 @@ export class StoreServer {
     if (replicationState.value === 'current') return true
     if (OUTSIDE.has(replicationState.value)) return false
     if (request.type === 'read' && request.mode === 'local') return hasState
-    // No member is ahead of a leader that is slow to apply.
+    // A leader that is slow to apply entries may still serve, because no member is ahead of it.
     return replicationState.value === 'behind' && status.value.role === 'leader'
   }
 
-  /** Clients of every release try another member after `CLOSED`. */
+  /**
+   * Creates the error for a request that this replica cannot serve. The code is `CLOSED`, because
+   * clients of every release then try another member.
+   */
   #refusal(): ClusterError {
     const { group, replicationState } = this.#replica
     const message = `the replica of "${group}" is not serving requests (${replicationState.value})`
@@ -185,7 +191,7 @@ export class StoreServer {
     return replica.query(look, { mode: request.mode })
   }
 
-  /** Returns undefined if none of the answer fits. */
+  /** Answers one query. Returns undefined if not even part of the answer fits into the reply. */
   #packedAnswer(state: StoreState, query: StoreQuery, room: ReplyRoom): PackedAnswer | undefined {
     if (query.type === 'get') {
       const records = state.find(query.key)
@@ -210,7 +216,7 @@ export class StoreServer {
     if (request.type === 'propose') {
       return replica.relayed.relay(request).pipe(map((propose) => ({ propose })))
     }
-    // Half the bytes: field names and the key `rest` need room too.
+    // Use only half of the bytes, to leave room for field names and for the key in `rest`.
     const bytes = this.#replyBytes(this.#limits) / 2
     const { maxMessageValues } = roomOf(this.#limits, replica.group)
     if (request.type === 'changes') {
@@ -224,20 +230,26 @@ export class StoreServer {
       if (query.type === 'get') return { entries: state.find(query.key).map(plainEntry), revision }
       const { fits } = new ReplyRoom(bytes / queries.length, maxMessageValues / queries.length - 8)
       const { records, rest } = readPage(sorted, revision, query, fits)
-      // It asks for the changes between two pages.
+      // Retain later changes, because an older client asks for the changes made between two pages.
       if (rest !== undefined) this.#source.retain(revision + 1)
       return { entries: records.map(plainEntry), revision, rest }
     }
     return replica.query((state) => ({ read: queries.map((one) => answer(state, one)) }), { mode })
   }
 
-  /** A client has several requests in flight, whose replies share its queue. */
+  /**
+   * Returns the size limit of a reply. A client has several requests in flight, whose replies share
+   * one send queue.
+   */
   #replyBytes(limits: MessageLimits): number {
     const { maxMessageBytes } = roomOf(limits, this.#replica.group)
     return Math.min(PAGE_BYTES_MAX, maxMessageBytes, this.#queueBytes / 16)
   }
 
-  /** Emits the next changes, or after a while without one, only the position. */
+  /**
+   * Emits the next batch of changes. If none arrives in time, emits an empty batch with the next
+   * revision to ask for.
+   */
   #changes(
     request: Extract<StoreRequest, { readonly type: 'changes' }>,
     room: ReplyRoom,

@@ -1,4 +1,7 @@
-/** What replicas write into the log by themselves: limits, the time, and revocations. */
+/**
+ * The commands that replicas propose in the background: limits, clock entries and lease
+ * revocations.
+ */
 import { restoreRefusals } from './restore-room.ts'
 import {
   EMPTY,
@@ -28,28 +31,34 @@ import { leaderJobs } from '../../replication/while-leader.ts'
 
 /** How often the leader writes the time while there are leases. */
 const CLOCK_MS = 500
-/** A node tells its subscribers that it has closed up to 200 ms after it has disconnected. */
+/**
+ * Delay between a node's disconnect and the revocation of its lease. A node notifies its own
+ * subscribers of its close up to 200 ms after it has disconnected.
+ */
 const CLOSED_MS = 300
-/** The lease of a node that takes longer than this to close is left to expire. */
+/** How long to wait for a closing node to disconnect. After that, its lease is left to expire. */
 const LEAVING_MS_MAX = 60_000
 
-/** What the upkeep of a replica works with. */
+/** The dependencies of `storeUpkeep`. */
 export interface UpkeepSetup extends Pick<Mailbox, 'links'> {
-  /** Those that the replica applies. */
+  /** The commands that the replica applies. */
   readonly commands: Observable<StoreCommand>
   readonly limits: StoreLimits
   readonly scheduler: SchedulerLike
   readonly warn: Warn
 }
 
-/** Runs the upkeep. A write that fails is reported, and ends nothing. */
+/**
+ * Runs a replica's background writes. A failed write causes a warning, and does not stop the
+ * others.
+ */
 export function storeUpkeep(
   replica: StoreReplica,
   { commands, links, limits, scheduler, warn }: UpkeepSetup,
 ): Observable<unknown> {
   let reported = ''
   const report = (error: unknown): Observable<never> => {
-    // These mean that the replica has ended or left, which it reports itself.
+    // Do not warn if the replica has stopped or left the group, which it reports itself.
     const isOver = isClusterError(error, 'CLOSED', 'PROPOSAL_UNKNOWN', 'REPLICA_REMOVED')
     if (!isOver && messageOf(error) !== reported) {
       warn(`background maintenance failed, and will be retried: ${(reported = messageOf(error))}`)
@@ -63,30 +72,33 @@ export function storeUpkeep(
     const { maxBytes, maxLeaseMs } = replica.state.limits
     return maxBytes === limits.maxBytes && maxLeaseMs === limits.maxLeaseMs
   }
-  // Entries that have yet to be applied may set other limits.
+  // A new leader proposes its limits, unless they are already in effect. If its state is not
+  // current, it proposes them anyway, because unapplied entries may set other limits.
   replica.openingCommand = (isCurrent) => (isCurrent && hasOwnLimits() ? undefined : ownLimits)
-  // A former leader may send its limits again, to this one.
+  // Write this leader's limits again if they were overwritten. A former leader may retry its own
+  // `limits` command through this leader.
   const restoreLimits = defer(() => (hasOwnLimits() ? EMPTY : write(ownLimits)))
   const lead = ({ token: leader }: { readonly token: number }): Observable<unknown> => {
     let atMs = 0
     let before = scheduler.now()
     const writeTime = defer(() => {
       const now = scheduler.now()
-      // The clock of the system may be set.
+      // Clamp the step, because the system clock may jump.
       atMs += Math.min(Math.max(0, now - before), 2 * CLOCK_MS)
       before = now
       return replica.state.hasLeases ? write({ type: 'time', leader, atMs }) : EMPTY
     })
     const ticks = interval(CLOCK_MS, scheduler).pipe(startWith(0))
-    // At the first tick, the opening command may still be under way.
+    // Skip the limits at the first tick, when `openingCommand` may still be in flight.
     const onTick = (_: unknown, count: number): Observable<unknown> =>
       count === 0 ? writeTime : merge(restoreLimits, writeTime)
     return ticks.pipe(exhaustMap(onTick))
   }
-  // Every replica does this, because the closing holder may have been the leader.
+  // Revoke a closing holder's lease once its link is down. Every replica does this, because the
+  // holder may have been the leader.
   const revokeAfter = (pid: Mailbox['pid'], lease: LeaseId): Observable<unknown> => {
     const isGone = (): boolean => links.value.get(pid)?.state !== 'up'
-    // Without a link, this replica cannot tell when the node has closed.
+    // Give up if there is no link, because this replica then cannot detect when the node closes.
     if (isGone()) return EMPTY
     return links.pipe(
       filter(isGone),
@@ -102,7 +114,8 @@ export function storeUpkeep(
     filter((command) => command.type === 'renew'),
     mergeMap(({ lease, leaving }) => (leaving === undefined ? EMPTY : revokeAfter(leaving, lease))),
   )
-  // Its read fails at a leader that is removed, which may be added again later.
+  // Retry, because the read in `leaderJobs` fails if the leader is removed from the group, and it
+  // may be added again later.
   const leading = leaderJobs(replica, lead).pipe(retry({ delay: () => timer(CLOCK_MS, scheduler) }))
   return merge(leading, revocations, restoreRefusals(replica, commands).pipe(mergeMap(write)))
 }

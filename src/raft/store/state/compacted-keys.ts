@@ -1,8 +1,9 @@
 /**
- * A fixed-size summary of compacted changes, which can prove that a prefix had none.
+ * A fixed-size summary of compacted changes, which can prove that no key with a given prefix
+ * changed.
  *
- * For each prefix length, a hash table holds the latest compacted revision of the keys that start
- * so. A collision only raises a slot, so a prefix that has changed is never taken for quiet.
+ * For each prefix length, a hash table maps a prefix to the latest compacted revision of its keys.
+ * A collision can only raise that revision, so a changed prefix is never reported as unchanged.
  */
 import type { Revision } from './store-command.ts'
 import { hashWord } from './digest.ts'
@@ -10,15 +11,15 @@ import { hashWord } from './digest.ts'
 const LENGTH_MAX = 64
 const SLOTS = 512
 
-/** The summary in a snapshot. */
+/** The summary as saved in a snapshot. */
 export interface SavedCompactedKeys {
   readonly since: Revision
   readonly slots: readonly Revision[]
 }
 
-/** The summary of one history. */
+/** The summary of the keys whose changes were compacted out of a `History`. */
 export class CompactedKeys {
-  /** Nothing is known about earlier revisions. */
+  /** The first revision that the summary covers. */
   readonly #since: Revision
   readonly #slots = new Float64Array(LENGTH_MAX * SLOTS)
 
@@ -34,7 +35,9 @@ export class CompactedKeys {
     }
   }
 
-  /** Returns true only if no compacted change from `first` on has the prefix. */
+  /**
+   * Returns true only if no compacted change from revision `first` on has a key with this prefix.
+   */
   isQuiet(prefix: string, first: Revision): boolean {
     if (first < this.#since) return false
     for (let at = 0, hash = 1; at < prefix.length && at < LENGTH_MAX; at++) {

@@ -1,4 +1,7 @@
-/** A 32-bit hash. Replicas compare sums of it, so changing it takes a new store version. */
+/**
+ * A 32-bit hash function. Replicas compare sums of these hashes, so changing it requires a new
+ * store version.
+ */
 
 /** Adds a safe integer to a hash. */
 export function hashNumber(hash: number, number: number): number {

@@ -1,31 +1,35 @@
 /**
- * Entries in the order of their keys. An insertion moves some hundred of them, not all behind it,
- * and a snapshot copies none: what it has is copied when it changes.
+ * A copy-on-write list of entries, sorted by key. It is split into chunks, so an insertion moves
+ * only a few hundred entries. A snapshot shares the chunks, and a shared chunk is copied when it
+ * changes.
  */
 
 const CHUNK_MAX = 512
-/** A part of a snapshot: encoding it takes some milliseconds. */
+/** Size limit of one part of a snapshot. Encoding a part takes a few milliseconds. */
 const PART_BYTES = 256 * 1024
 
 interface Chunk<Entry> {
-  /** Not empty; their keys ascend. */
+  /** Sorted by key, and never empty. */
   readonly entries: Entry[]
   bytes: number
-  /** The number of pins before it was made. A later pin shares it. */
+  /**
+   * The list's count of `pin` calls when this chunk was created. If that count has grown since, the
+   * chunk is shared and must be copied before a write.
+   */
   readonly pins: number
 }
 
-/** Entries in key order, for reading. */
+/** A read-only view of entries in key order. */
 export interface SortedEntries<Entry> {
   /** Iterates over the entries from the key `first` on. */
   from(first: string): Generator<Entry, void>
   /** Returns all entries, in parts of a few hundred kilobytes. */
   parts(): readonly (readonly Entry[])[]
-  /** Returns the present entries, without copying them. Later changes do not affect the result. */
+  /** Returns a view of the current entries that later changes do not affect. No entry is copied. */
   pin(): SortedEntries<Entry>
 }
 
-/** A sorted list of entries with different keys: by UTF-16 code units, as `<` compares them. */
+/** A list of entries with unique keys, sorted by UTF-16 code units, as `<` compares them. */
 export class EntryList<Entry extends { readonly key: string; readonly bytes: number }> {
   #chunks: Chunk<Entry>[] = []
   #pins = 0
@@ -36,7 +40,7 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     return entry?.key === key ? entry : undefined
   }
 
-  /** Adds an entry, or replaces the one with this key and returns that. */
+  /** Adds or replaces an entry. Returns the replaced entry, if any. */
   set(entry: Entry): Entry | undefined {
     const at = Math.max(0, this.#indexOf(entry.key))
     if (at === this.#chunks.length) {
@@ -53,7 +57,7 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     return before
   }
 
-  /** Removes the entry with this key, which is there. */
+  /** Removes the entry with this key, which must exist. */
   remove(key: string): void {
     const at = this.#indexOf(key)
     const chunk = this.#writable(at)
@@ -84,7 +88,7 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
     )
   }
 
-  /** Returns the last chunk whose first key is not behind `key`, or -1. */
+  /** Returns the index of the last chunk whose first key is at most `key`, or -1. */
   #indexOf(key: string): number {
     let [low, high] = [0, this.#chunks.length]
     while (low < high) {
@@ -112,7 +116,7 @@ export class EntryList<Entry extends { readonly key: string; readonly bytes: num
   }
 }
 
-/** Returns the position of the first entry whose key is not before `key`. */
+/** Returns the position of the first entry whose key is at least `key`. */
 function positionIn(entries: readonly { readonly key: string }[], key: string): number {
   let [low, high] = [0, entries.length]
   while (low < high) {

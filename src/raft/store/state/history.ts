@@ -1,28 +1,33 @@
 /**
- * The latest changes of a store. A watcher is a position in them.
+ * The recent changes of a store, from which watches are served. From oldest to newest, a change is:
  *
- *     dropped │ retained for this replica's readers │ replicated: in snapshots and the digest
+ * - dropped;
+ * - retained: kept only on this replica, because one of its readers still needs the change;
+ * - replicated: kept on all replicas, and included in snapshots and in the state's hash.
  */
 import { CompactedKeys } from './compacted-keys.ts'
 import type { Revision } from './store-command.ts'
 import { INTERNAL, StoreRecord } from './store-record.ts'
 
-/** The replicated part has at least this many changes, unless they are large. */
+/** Compaction keeps this number of changes in the replicated part, unless `BYTES_MAX` applies. */
 const CHANGES_MAX = 10_000
-/** Above this, the replicated part is cut to half of it. */
+/** Size limit of the replicated part. Compaction cuts the part to half of this size. */
 const BYTES_MAX = 64 * 1024 * 1024
 /** Changes are compacted in batches of this size. */
 const COMPACT = 1_000
 const RETAINED_BYTES_MAX = 128 * 1024 * 1024
-/** Roughly the memory of a record, beyond its key and value. */
+/** Approximate memory overhead of a record, excluding its key and value. */
 const RECORD_BYTES = 100
 
-/** A record with this key stands for skipped revisions, up to its `created`. No watch matches it. */
+/**
+ * The key of a placeholder record for skipped revisions. The record's `created` is the first
+ * revision after the gap. No watch matches this key.
+ */
 export const GAP_KEY = `${INTERNAL}gap`
 
 /**
- * A change whose value a lean snapshot has left out. It counts and hashes as the change did, so the
- * replica still agrees with the others, but no watch can get it.
+ * A change whose value was omitted from a lean snapshot to save disk space. It keeps the original
+ * size and hash, so the replica's state still matches the others, but it cannot be sent to a watch.
  */
 export class ForgottenChange extends StoreRecord {
   readonly #hash: number
@@ -37,15 +42,20 @@ export class ForgottenChange extends StoreRecord {
   }
 }
 
-/** Changes in the order of their revisions. Only the retained part may have gaps. */
+/**
+ * Changes in revision order. Gaps can occur only in the older part that is retained for local
+ * readers.
+ */
 export class History {
-  /** Σ hashes of the replicated part. */
+  /** The sum of the hashes of the replicated changes. */
   hash = 0
   compacted: CompactedKeys | undefined
-  /** Returns the oldest revision that a reader of this replica needs. */
+  /** Returns the oldest revision that a reader of this replica still needs. */
   neededFrom: () => Revision = () => Infinity
   #changes: StoreRecord[] = []
-  /** The position where the replicated part starts. */
+  /**
+   * The index in `#changes` of the first replicated change. Earlier changes are only kept locally.
+   */
   #start = 0
   #bytes = 0
   #retainedBytes = 0
@@ -57,7 +67,7 @@ export class History {
     if (count >= CHANGES_MAX + COMPACT || this.#bytes > BYTES_MAX) this.#compact()
   }
 
-  /** Returns the replicated part. Later changes do not affect the result. */
+  /** Returns a copy of the list of replicated changes, for a snapshot. */
   save(): readonly StoreRecord[] {
     return this.#changes.slice(this.#start)
   }
@@ -76,8 +86,8 @@ export class History {
   }
 
   /**
-   * Skips from the revision `next` to `first`, and adds the changes from there on. The replicated
-   * part starts anew behind them, so only present readers get across.
+   * Skips from revision `next` to `first`, and appends `changes`, which start at `first`. The
+   * replicated part restarts empty after them, so only existing readers can read across the jump.
    */
   jump(next: Revision, first: Revision, changes: readonly StoreRecord[]): void {
     const gap = first > next ? [new StoreRecord(GAP_KEY, next, next, undefined, first)] : []
@@ -91,14 +101,17 @@ export class History {
     this.release()
   }
 
-  /** Returns where a watcher of some prefixes continues; undefined if it may have missed changes. */
+  /**
+   * Returns the revision at which a watcher of `prefixes` can resume, given that it wants `first`
+   * next. Returns undefined if the watcher may have missed compacted changes.
+   */
   resume(prefixes: readonly string[], first: Revision): Revision | undefined {
     if (this.at(first) !== undefined) return first
     const isQuiet = prefixes.every((prefix) => this.compacted?.isQuiet(prefix, first))
     return isQuiet ? this.#changes[this.#start]?.revision : undefined
   }
 
-  /** Drops the retained changes that no reader needs, and those beyond the limit. */
+  /** Drops the locally retained changes that no reader needs, or that exceed the size limit. */
   release(): void {
     if (this.#start === 0) return
     const needed = this.neededFrom()
@@ -113,7 +126,7 @@ export class History {
   }
 
   #compact(): void {
-    // The latest change stays: it says where the history begins.
+    // Always keep the latest change, because its revision marks where the history begins.
     for (let count = this.#changes.length - this.#start; count > 1; count--) {
       if (count <= CHANGES_MAX && this.#bytes <= BYTES_MAX / 2) break
       const { key, revision, bytes, hash } = this.#changes[this.#start++] as StoreRecord

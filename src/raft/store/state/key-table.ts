@@ -1,25 +1,28 @@
-/** The entries of a store, with their size and digest. */
+/** The entries of a store, with their total size and hash. */
 import { EntryList } from './entry-list.ts'
 import type { StoreRecord } from './store-record.ts'
 
-/** The heap of an entry beyond its key and value, as `bench -- store-memory` measures it. */
+/** Heap overhead of an entry, excluding its key and value. Measured by `bench -- store-memory`. */
 const ENTRY_HEAP_BYTES = 190
-/** A long value is a byte array, whose bytes lie outside the heap. */
+/** Heap size of a long value. It is stored as a byte array, whose contents are outside the heap. */
 const ARRAY_HEAP_BYTES = 180
-/** One such character makes a string take two bytes for each. */
+/** Matches a character that forces its whole string to use two bytes per character. */
 const BEYOND_LATIN_1 = /[\u0100-\uffff]/
 
-/** Finds entries by key and in key order. */
+/** A table of entries, with lookup by key and iteration in key order. */
 export class KeyTable {
   sorted = new EntryList<StoreRecord>()
   count = 0
-  /** Σ bytes of the values and keys. */
+  /** The total size of all keys and values. */
   bytes = 0
-  /** An estimate of the heap that the entries take. */
+  /** The estimated heap usage of the entries. */
   heapBytes = 0
-  /** Σ hashes of the entries. */
+  /** The sum of the entries' hashes. */
   hash = 0
-  /** In a fork, it lacks the inherited entries until they are written again. */
+  /**
+   * The entries by key. After `fork`, inherited entries are only in `sorted` until they are
+   * rewritten.
+   */
   readonly #index = new Map<string, StoreRecord>()
 
   get(key: string): StoreRecord | undefined {
@@ -27,7 +30,7 @@ export class KeyTable {
     return indexed !== undefined || this.#index.size === this.count ? indexed : this.sorted.get(key)
   }
 
-  /** Returns the entry that it replaces. */
+  /** Adds or replaces an entry. Returns the replaced entry, if any. */
   set(entry: StoreRecord): StoreRecord | undefined {
     const before = this.sorted.set(entry)
     this.#index.set(entry.key, entry)
@@ -36,7 +39,7 @@ export class KeyTable {
     return before
   }
 
-  /** Returns the entry that it removes. */
+  /** Removes an entry and returns it. */
   delete(key: string): StoreRecord | undefined {
     const before = this.get(key)
     if (before === undefined) return undefined

@@ -1,53 +1,56 @@
 /**
- * Leases, and the locks that they hold or wait for, by the clock of a store.
+ * Leases, and the locks that they hold or wait for, timed by the store's replicated clock.
  *
- * Time is a value in the log: the leader writes what its clock shows every half second while there
- * are leases. So a lease ends at the same entry at every replica. What counts is the time between
- * two entries of one leader: a new leader neither begins the time of a lease anew nor takes some of
- * it, and a late entry of a former leader moves nothing. While there is no leader, the clock stands
- * still.
+ * While leases exist, the leader writes its clock to the log every 500 ms, in a `time` entry. A
+ * lease therefore expires at the same log entry on every replica. Only the difference between two
+ * entries of the same leader advances the clock, so an election neither restarts nor shortens a
+ * lease. Late entries of a former leader are ignored, and the clock stops while there is no leader.
  *
- *     renew     time 500     time 1000     time 1500 …
- *                 seen         └─ the time of the lease ─► ended
- *
- * A lease gets its time from the second entry on, which was written after the renewal was asked
- * for. It lasts up to 1.5 s longer than asked, and never shorter.
+ * A lease's TTL starts at the second `time` entry after its renewal, because that entry was
+ * certainly written after the renewal was requested. A lease thus lasts up to 1.5 s longer than
+ * requested, and never shorter.
  *
  * The exception is a lease that was granted for the `ttlMs` of a write. Each rewrite of a key moves
  * the key to a new lease, so empty leases would pile up for their whole `ttlMs`. Such a lease also
  * ends once it has no key and has not been renewed for `EMPTY_LEASE_MS`. Like every expiry, this
- * happens only at a clock entry: a write may detach a key from a lease and then attach it again.
+ * happens only at a `time` entry, because a write may detach a key and then attach it again.
  */
 import type { LeaderClock, LeaseId } from './store-command.ts'
 import { hashNumber, hashSequence } from './digest.ts'
 
 /**
- * How long an empty lease waits for the write that it was granted for. This is the default of
- * `maxLeaseMs`, so no lease ends early under that limit. Changing it takes a new store version.
+ * How long a lease without keys waits for the write that it was granted for. This equals the
+ * default `maxLeaseMs`, so no lease ends early under that limit. Changing it requires a new store
+ * version.
  */
 export const EMPTY_LEASE_MS = 600_000
 
 interface Lease {
   readonly ttlMs: number
-  /** Whether it was granted for the `ttlMs` of a write. Always false below store version 4. */
+  /**
+   * Whether the lease was granted for the `ttlMs` of a write. Always false below store version 4.
+   */
   readonly endsWhenEmpty: boolean
-  /** `new` until the next entry that has the time, and `seen` until the one behind it. */
+  /**
+   * The expiry time. After a grant or renewal, it is `new` until the first `time` entry is applied,
+   * and then `seen` until the second.
+   */
   expiresAtMs: number | 'new' | 'seen'
-  /** What ends with it. */
+  /** The keys to delete when the lease ends. */
   readonly keys: Set<string>
-  /** The lock that it holds or waits for. */
+  /** The name of the lock that the lease holds or waits for. */
   lock: string | undefined
 }
 
 /** A lease in a snapshot. The last element exists only from store version 4 on. */
 type SavedLease = readonly [LeaseId, ttlMs: number, Lease['expiresAtMs'], endsWhenEmpty?: true]
 
-/** What a snapshot has. */
+/** The leases and locks as saved in a snapshot. */
 export interface SavedLeases {
   readonly nowMs: number
   readonly clock: LeaderClock
   readonly leases: readonly SavedLease[]
-  /** The leases that hold or wait for each lock, in their order. */
+  /** Each lock's queue of leases, with the holder first. */
   readonly locks: readonly (readonly [name: string, leases: readonly LeaseId[]])[]
 }
 
@@ -57,11 +60,13 @@ export class Leases {
   #clock: LeaderClock = { leader: 0, atMs: 0 }
   readonly #leases = new Map<LeaseId, Lease>()
   readonly #locks = new Map<string, LeaseId[]>()
-  /** Σ hashes of the leases. */
+  /** The sum of the leases' hashes. */
   #sum = 0
   #shortestTtlMs = Infinity
 
-  /** The least `ttlMs` of any lease. One that has ended may count until time next passes. */
+  /**
+   * The shortest `ttlMs` of any lease. It may reflect an ended lease until the next `time` entry.
+   */
   get shortestTtlMs(): number {
     return this.size === 0 ? Infinity : this.#shortestTtlMs
   }
@@ -70,7 +75,10 @@ export class Leases {
     return this.#leases.size
   }
 
-  /** Equal for equal clocks, leases and locks. A lock's queue is in the order of its leases. */
+  /**
+   * A hash of the clock, leases and locks. The order of a lock's queue need not be hashed, because
+   * it follows from the lease ids.
+   */
   get hash(): number {
     return hashNumber(hashNumber(this.#sum, this.nowMs), this.#clock.leader)
   }
@@ -91,14 +99,14 @@ export class Leases {
     this.#count(id, lease, 1)
   }
 
-  /** @returns whether it is there */
+  /** @returns whether the lease exists */
   renew(lease: LeaseId): boolean {
     const found = this.#leases.get(lease)
     if (found !== undefined) this.#change(lease, found, { expiresAtMs: 'new' })
     return found !== undefined
   }
 
-  /** Lets time pass. Returns the leases that have expired; the caller ends them. */
+  /** Advances the clock. Returns the expired leases, which the caller must end. */
   advance({ leader, atMs }: LeaderClock): readonly LeaseId[] {
     const { leader: latest, atMs: beforeMs } = this.#clock
     if (leader < latest) return []
@@ -130,7 +138,7 @@ export class Leases {
     }
   }
 
-  /** Queues for a lock. @returns whether it is free */
+  /** Adds a lease to a lock's queue. @returns whether the lock was free */
   queue(name: string, lease: LeaseId): boolean {
     const waiting = this.#locks.get(name)
     const found = this.#leases.get(lease)
@@ -140,7 +148,7 @@ export class Leases {
     return waiting === undefined
   }
 
-  /** The leases that hold or wait for each lock, in their order. */
+  /** Each lock's queue of leases, with the holder first. */
   get queues(): ReadonlyMap<string, readonly LeaseId[]> {
     return this.#locks
   }
@@ -149,7 +157,7 @@ export class Leases {
     return this.#locks.get(name)?.[0]
   }
 
-  /** Forgets a lease. Returns its keys, and the lock that it has held. */
+  /** Removes a lease. Returns its keys, and the name of its lock if it was the holder. */
   end(lease: LeaseId): { readonly keys: readonly string[]; readonly lock: string | undefined } {
     const found = this.#leases.get(lease)
     const { keys = [], lock = '' } = found ?? {}
@@ -162,7 +170,7 @@ export class Leases {
     return { keys: [...keys], lock: position === 0 ? lock : undefined }
   }
 
-  /** Returns all leases and locks. What happens later does not change them. */
+  /** Returns a copy of all leases and locks, for a snapshot. */
   save(): SavedLeases {
     return {
       nowMs: this.nowMs,
@@ -174,7 +182,7 @@ export class Leases {
     }
   }
 
-  /** Takes the leases of a snapshot, before its keys. */
+  /** Loads the leases from a snapshot. Must be called before the keys are loaded. */
   restore({ nowMs, clock, leases, locks }: SavedLeases): void {
     this.nowMs = nowMs
     this.#clock = clock
@@ -198,7 +206,7 @@ export class Leases {
   }
 }
 
-/** Returns whether the time of a lease is over, or whether it is empty and may end early. */
+/** Returns whether a lease has expired, either normally or early because it has no keys. */
 function hasExpired(lease: Lease, expiresAtMs: number, nowMs: number): boolean {
   if (expiresAtMs <= nowMs) return true
   const renewedAtMs = expiresAtMs - lease.ttlMs

@@ -1,7 +1,9 @@
 /** Finds the items whose prefix matches a key, with one lookup per distinct prefix length. */
 import { INTERNAL } from './store-record.ts'
 
-/** Returns whether a key has a prefix. The empty prefix leaves out the store's own keys. */
+/**
+ * Returns whether a key has a prefix. The empty prefix does not match the store's internal keys.
+ */
 export function hasPrefix(key: string, prefix: string): boolean {
   return prefix === '' ? !key.startsWith(INTERNAL) : key.startsWith(prefix)
 }

@@ -1,22 +1,23 @@
 /**
- * A restore in progress. Its keys go into a fork of the store's table, which no reader sees and
- * which follows other writes. Committing swaps the tables, so it is atomic at any size.
+ * A restore from a backup, while in progress. Its keys go into a fork of the store's table, which
+ * is hidden from readers and mirrors other writes. Committing swaps the tables, so it is atomic at
+ * any size.
  */
 import type { LeaseId, Revision } from './store-command.ts'
 import type { KeyTable } from './key-table.ts'
 import { StoreRecord } from './store-record.ts'
 import type { StoredValue } from './stored-value.ts'
 
-/** What a snapshot has of a restore. */
+/** A restore in progress, as saved in a snapshot. */
 export interface SavedRestore {
   /** The restore is dropped when this lease ends. */
   readonly lease: LeaseId
-  /** The revision of the first key. */
+  /** The revision of the first restored key. */
   readonly first: Revision
   readonly records: readonly StoreRecord[]
 }
 
-/** The keys that one restore has sent so far. */
+/** The keys that a restore has staged so far. */
 export class StagedRestore implements SavedRestore {
   readonly lease: LeaseId
   readonly first: Revision
@@ -45,14 +46,16 @@ export class StagedRestore implements SavedRestore {
     return entry !== undefined && this.records[entry.revision - this.first] === entry
   }
 
-  /** Mirrors a change of the live table. The backup's value of a key prevails. */
+  /**
+   * Mirrors a change of the live table, unless the key has already been restored from the backup.
+   */
   follow(change: StoreRecord): void {
     if (this.has(change.key)) return
     if (change.value === undefined) this.table.delete(change.key)
     else this.table.set(change)
   }
 
-  /** Returns the same restore with later revisions. */
+  /** Returns a copy of this restore whose revisions start at `first`. */
   renumbered(first: Revision, live: KeyTable): StagedRestore {
     const next = new StagedRestore(this.lease, first, live)
     for (const { key, value } of this.records) next.put(key, value as StoredValue)

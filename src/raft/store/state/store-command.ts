@@ -1,4 +1,4 @@
-/** The commands of a store, and what they result in. */
+/** The commands of a store, and their results. */
 import { isBytes } from '../../../common/base/built-ins.ts'
 import { isCount, isObject } from '../../../common/base/fields.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -38,13 +38,13 @@ export type StoreChange<Value = unknown> = (
 /** Identifies a lease by the index of the log entry that granted it. */
 export type LeaseId = number
 
-/** What a transaction does to a key. */
+/** A transaction's write to one key. */
 export type StoreWrite =
   | {
       readonly type: 'put'
       readonly key: string
       readonly value?: unknown
-      /** From version 2 on: the encoded value, instead of `value`. */
+      /** The encoded value, which replaces `value` from store version 2 on. */
       readonly data?: Uint8Array
       /** The size of the encoded value. */
       readonly bytes: number
@@ -52,93 +52,119 @@ export type StoreWrite =
     }
   | { readonly type: 'delete'; readonly key: string }
 
-/** Holds where the key has this revision; 0: where it does not exist. */
+/**
+ * A condition that holds if the key has this revision. Revision 0 means that the key must not
+ * exist.
+ */
 export interface StoreCondition {
   readonly key: string
   readonly revision: Revision
 }
 
-/** The limits of a store: those of its leader, which writes them into the log. */
+/**
+ * The limits of a store. The leader writes its own limits to the log, and all replicas use them.
+ */
 export interface StoreLimits {
-  /** It refuses to grow beyond this. */
+  /** Maximum total size of the keys and values. */
   readonly maxBytes: number
   readonly maxLeaseMs: number
 }
 
-/** What the clock of a leader has shown. */
+/** A reading of a leader's clock. */
 export interface LeaderClock {
-  /** Larger than that of former leaders. */
+  /** Identifies the leadership. Each new leader has a higher number. */
   readonly leader: number
   readonly atMs: number
 }
 
-/** What goes through the log. */
+/** A command in the store's Raft log. */
 export type StoreCommand =
   | {
       readonly type: 'transact'
-      /** All must hold for `then`; otherwise `else` is done. */
+      /**
+       * The conditions. If all hold, the `then` writes are applied, and otherwise the `else`
+       * writes.
+       */
       readonly if: readonly StoreCondition[]
       readonly then: readonly StoreWrite[]
       readonly else: readonly StoreWrite[]
     }
-  /** `endsWhenEmpty` marks the lease of a write with `ttlMs`. It is ignored below version 4. */
+  /**
+   * Grants a lease. `endsWhenEmpty` marks a lease for a write with `ttlMs`, and is ignored below
+   * version 4.
+   */
   | { readonly type: 'grant'; readonly ttlMs: number; readonly endsWhenEmpty?: true | undefined }
-  /** `leaving` is the holder's pid: the members revoke the lease once that node has closed. */
+  /**
+   * Renews a lease. A closing holder sets `leaving` to its pid, so that the members revoke the
+   * lease once that node has closed.
+   */
   | { readonly type: 'renew'; readonly lease: LeaseId; readonly leaving?: Pid | undefined }
-  /** `noRoomAt`, from version 3 on: the lease is that of a restore which this member cannot store. */
+  /**
+   * Revokes a lease. From version 3 on, `noRoomAt` is the member whose disk is too small for the
+   * restore that owns the lease.
+   */
   | { readonly type: 'revoke'; readonly lease: LeaseId; readonly noRoomAt?: Pid | undefined }
-  /** From version 3 on. The empty prefix leaves out the store's own keys. */
+  /** Requires store version 3. The empty prefix does not match the store's internal keys. */
   | { readonly type: 'delete-prefix'; readonly prefix: string }
-  /** Queues for a lock, with a lease of its own. */
+  /** Grants a new lease, and adds it to the lock's queue. */
   | { readonly type: 'lock'; readonly name: string; readonly ttlMs: number }
-  /** The clock of the store goes on: see `leases.ts`. */
+  /** Advances the store's clock. See `leases.ts`. */
   | ({ readonly type: 'time' } & LeaderClock)
   | ({ readonly type: 'limits' } & StoreLimits)
   | RestoreCommand
 
-/** From version 2 on: see `staged-restore.ts`. */
+/** The commands that restore a backup. They require store version 2. See `staged-restore.ts`. */
 export type RestoreCommand =
-  /** Grants the lease of a restore, whose revisions start at `floor` or above. Ends any other. */
+  /**
+   * Starts a restore, grants its lease, and aborts any other restore. The restored keys get
+   * revisions from `floor` or higher.
+   */
   | {
       readonly type: 'restore-begin'
       readonly floor: Revision
       readonly ttlMs: number
-      /** What its keys will take in a snapshot. Each member compares that with its disk. */
+      /**
+       * The size of the restored keys in a snapshot. Each member checks that they fit on its disk.
+       */
       readonly bytes?: number | undefined
     }
   | {
       readonly type: 'restore-keys'
       readonly lease: LeaseId
       readonly keys: readonly string[]
-      /** Encoded. */
+      /** The encoded values. */
       readonly values: readonly Uint8Array[]
     }
   | { readonly type: 'restore-commit'; readonly lease: LeaseId }
 
-/** The highest floor of a restore: it leaves 10^15 revisions that are safe integers. */
+/**
+ * Maximum `floor` (starting revision) of a restore. It leaves 10^15 revisions that are safe
+ * integers.
+ */
 export const FLOOR_MAX = 8e15
 
-/** What became of a transaction: `full` and `no-lease` have changed nothing. */
+/** The result of a transaction. With the outcome `full` or `no-lease`, nothing was changed. */
 export interface TransactResult {
   readonly outcome: 'then' | 'else' | 'full' | 'no-lease'
-  /** The revision of the store afterwards. */
+  /** The store's revision after the command. */
   readonly revision: Revision
-  /** Of `delete-prefix`: how many keys it has removed. */
+  /** The number of keys that a `delete-prefix` removed. */
   readonly deleted?: number
-  /** Of a restore that has lost its lease: the member whose disk is too small for it. */
+  /** The member whose disk is too small, if a restore was aborted for that reason. */
   readonly noRoomAt?: Pid
 }
 
 /**
- * The result of a command: of a transaction; the lease that it grants, or the longest one that
- * there could be; whether a lease is there.
+ * The result of a command: a transaction's outcome, the id of a granted lease, the limit that a
+ * refused lease exceeds, or whether a renewed lease exists.
  */
 export type StoreResult =
   TransactResult | LeaseId | { readonly maxLeaseMs: number } | boolean | null
 
 /**
- * Returns the keys that a transaction may write. Other changes only keep their place in the
- * order of a handle's writes, and what keeps a lease alive is not ordered at all.
+ * Returns the keys that a transaction may write, so that writes to one key stay in order. Grants
+ * and plain renewals get `undefined`, which lets them overtake queued commands. Other commands get
+ * an empty list, and keep their place in the queue.
  */
 export function keysOf(command: StoreCommand): readonly string[] | undefined {
   if (command.type === 'transact') {
@@ -149,7 +175,7 @@ export function keysOf(command: StoreCommand): readonly string[] | undefined {
   return isRenewal || command.type === 'grant' ? undefined : []
 }
 
-/** Returns whether a value is a command. Other programs may send anything. */
+/** Returns whether a value is a valid store command. Other programs may send anything. */
 export function isStoreCommand(value: unknown): value is StoreCommand {
   if (!isObject(value)) return false
   const { type, ttlMs, lease, name, leader, atMs, maxBytes, maxLeaseMs } = value

@@ -1,27 +1,29 @@
-/** Reads entries and changes in pieces of a bounded size. */
+/** Reads entries and changes in pages of bounded size. */
 import { INTERNAL, type StoreRecord } from './store-record.ts'
 import { ForgottenChange, GAP_KEY, type History } from './history.ts'
 import type { Revision } from './store-command.ts'
 import type { SortedEntries } from './entry-list.ts'
 import { hasPrefix } from './prefix-index.ts'
 
-/** Asks for the entries with a prefix. */
+/** A query for the entries whose keys have a prefix. */
 export interface ListQuery {
   readonly type: 'list'
   readonly prefix: string
-  /** The answer has no key before this one. */
+  /** The key at which the listing starts, inclusive. */
   readonly first: string
   readonly limit: number
-  /** A watch continues after the answer, so the replica retains the changes since. */
+  /**
+   * Whether a watch follows this listing. The replica then retains the changes after its revision.
+   */
   readonly follow?: boolean | undefined
-  /** Continues a listing at this pinned revision. */
+  /** The revision at which to continue a listing. The replica pinned it for the first page. */
   readonly pin?: Revision | undefined
 }
 
-/** A question about entries. */
+/** A read of one key, or of a range of keys. */
 export type StoreQuery = { readonly type: 'get'; readonly key: string } | ListQuery
 
-/** The entries that a query finds. */
+/** The result of a query. */
 export interface StoreAnswer {
   readonly records: readonly StoreRecord[]
   readonly revision: Revision
@@ -29,16 +31,16 @@ export interface StoreAnswer {
   readonly rest?: string | undefined
 }
 
-/** Changes of some keys. */
+/** A batch of changes for a watch. */
 export interface ChangeBatch {
   readonly records: readonly StoreRecord[]
   /** The revision to ask for next. */
   readonly next: Revision
-  /** The batch ends inside a command. */
+  /** Whether the batch ends in the middle of one command's changes. */
   readonly isPartial?: boolean | undefined
 }
 
-/** Counts a record towards an answer's size, and returns whether it still fits. */
+/** Adds a record to the size of a reply, and returns whether the record fits. */
 export type Fits = (record: StoreRecord) => boolean
 
 /** Reads one page of a listing. */
@@ -49,7 +51,7 @@ export function readPage(
   fits: Fits,
 ): StoreAnswer {
   const records: StoreRecord[] = []
-  // The store's own keys sort before all others.
+  // For the empty prefix, skip the store's internal keys, which sort before all others.
   const start = prefix === '' ? String.fromCharCode(INTERNAL.charCodeAt(0) + 1) : prefix
   for (const record of entries.from(first > start ? first : start)) {
     if (records.length >= limit || !record.key.startsWith(prefix)) break
@@ -60,8 +62,8 @@ export function readPage(
 }
 
 /**
- * Reads the changes of some prefixes from a revision on; undefined if some are compacted. The batch
- * ends inside a command only if that command alone does not fit.
+ * Reads the changes under `prefixes` from revision `first` on. Returns undefined if some were
+ * compacted. A command's changes are split across batches only if they alone exceed a batch.
  */
 export function readChanges(
   { history, revision }: { readonly history: History; readonly revision: Revision },

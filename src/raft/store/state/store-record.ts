@@ -1,29 +1,37 @@
-/** One change of one key. A key's latest record is its entry. */
+/** A record is one change to one key. A key's latest record also serves as its current entry. */
 import type { LeaseId, Revision, StoreChange, StoreEntry } from './store-command.ts'
 import { type StoredValue, decodeValue, encodeValue, storedBytes } from './stored-value.ts'
 import { hashNumber, hashSequence } from './digest.ts'
 
-/** The store's own keys start with this. Users' keys do not. */
+/** The prefix of the store's internal keys. User keys cannot start with it. */
 export const INTERNAL = '\0'
 
-/** Reading this key gives the number of entries. It is not stored, and older members lack it. */
+/**
+ * A virtual key whose value is the number of entries. Members of older releases do not support it.
+ */
 export const COUNT_KEY = `${INTERNAL}count`
 
-/** Returns the key whose value is the lease that holds a lock. Its revision is the token. */
+/**
+ * Returns the internal key of a lock. Its value is the holder's lease, and its revision is the
+ * fencing token.
+ */
 export function lockKey(name: string): string {
   return `${INTERNAL}lock/${name}`
 }
 
-/** Immutable, so that entries, history, pins and snapshots can share it. */
+/**
+ * One change to one key. It is immutable, so the table, history, listings and snapshots can share
+ * it.
+ */
 export class StoreRecord {
   readonly key: string
   /** Undefined for a deletion. */
   readonly value: StoredValue | undefined
   readonly revision: Revision
-  /** The first revision of the same command; 0 if unknown. */
+  /** The revision of the first change that the same command made, or 0 if unknown. */
   readonly begin: Revision
   readonly created: Revision
-  /** What counts towards `maxStoreBytes`. */
+  /** The size that counts towards `maxStoreBytes`. */
   readonly bytes: number
   readonly lease: LeaseId | undefined
   #hash = 0
@@ -46,7 +54,7 @@ export class StoreRecord {
     this.lease = lease
   }
 
-  /** Covers everything but `begin`, which not every snapshot has. */
+  /** A hash of all fields except `begin`, which some snapshots lack. */
   get hash(): number {
     if (this.#hash !== 0) return this.#hash
     const content = hashSequence(hashSequence(this.bytes, this.key), this.value ?? '')
@@ -55,7 +63,7 @@ export class StoreRecord {
   }
 }
 
-/** Returns the entry of a record that is no deletion. */
+/** Converts a record to a public entry. The record must not be a deletion. */
 export function entryOf<Value>(record: StoreRecord, value: Value, key: string): StoreEntry<Value> {
   const { created, revision, bytes, lease } = record
   return lease === undefined
@@ -63,12 +71,12 @@ export function entryOf<Value>(record: StoreRecord, value: Value, key: string): 
     : { key, value, created, revision, bytes, lease }
 }
 
-/** Returns an entry as version 1 saves and sends it. */
+/** Converts a record to an entry in the format of store version 1, with a decoded value. */
 export function plainEntry(record: StoreRecord): StoreEntry {
   return entryOf(record, decodeValue(record.value as StoredValue), record.key)
 }
 
-/** Returns a change as version 1 saves and sends it. */
+/** Converts a record to a change in the format of store version 1, with a decoded value. */
 export function plainChange(record: StoreRecord): StoreChange {
   const { key, value, revision } = record
   if (value === undefined) return { type: 'delete', key, revision }
@@ -82,7 +90,10 @@ export function recordOf(plain: StoreEntry | StoreChange, begin: Revision = 0): 
   return new StoreRecord(key, revision, begin, encodeValue(value), created, bytes, lease)
 }
 
-/** Records as version 2 saves and sends them: six numbers per key, and all values in a row. */
+/**
+ * Records as saved and sent from store version 2 on: the keys, six numbers per key, and the
+ * concatenated values.
+ */
 export type PackedRecords = readonly [
   keys: readonly string[],
   numbers: readonly number[],
@@ -106,7 +117,7 @@ export function packRecords(records: readonly StoreRecord[]): PackedRecords {
 /**
  * The inverse of `packRecords`.
  *
- * @param keep returns a value from its bytes; the default copies them
+ * @param keep turns a range of bytes into a stored value; the default copies the bytes
  */
 export function unpackRecords(
   [keys, numbers, values]: PackedRecords,

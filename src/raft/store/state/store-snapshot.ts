@@ -1,7 +1,8 @@
 /**
- * The parts of a store's snapshot. A group at version 1 saves decoded values, which every release
- * can load. From version 2 on, values stay encoded. From version 3 on, a lean snapshot has the values
- * of only the latest changes: the history of a small store is many times larger than its keys.
+ * Saves and loads the parts of a store's snapshot. Store version 1 saves decoded values, which
+ * every release can load. From version 2 on, values stay encoded. Version 3 adds lean snapshots,
+ * which save disk space by omitting the values of older changes, because a small store's history is
+ * many times larger than its data.
  */
 import { isBytes, isDate } from '../../../common/base/built-ins.ts'
 import { ForgottenChange } from './history.ts'
@@ -21,7 +22,7 @@ import type { SavedLeases } from './leases.ts'
 import type { RefusedRestore, StoreState } from './store-state.ts'
 import { inParts } from './entry-list.ts'
 
-/** A lean snapshot keeps the latest changes up to this size. */
+/** Total size of the latest changes whose values a lean snapshot keeps. */
 const LEAN_HISTORY_BYTES = 32 * 1024
 const FORGOTTEN_PER_PART = 2_000
 
@@ -41,7 +42,7 @@ export type SavedPart =
       readonly changes: readonly StoreChange[]
       readonly begins?: readonly Revision[]
     }
-  /** Three numbers for each key: revision, bytes and hash. */
+  /** Changes without their values. `numbers` holds the revision, size and hash for each key. */
   | {
       readonly type: 'forgotten'
       readonly keys: readonly string[]
@@ -52,7 +53,7 @@ export type SavedPart =
 
 type PackedType = 'packed-entries' | 'packed-changes' | 'packed-restore'
 
-/** Returns the parts. Their getters defer the conversion until each part is written. */
+/** Returns the parts of a snapshot. Getters defer each part's conversion until it is written. */
 export function saveStore(
   state: StoreState,
   version: number,
@@ -72,7 +73,7 @@ export function saveStore(
   ]
 }
 
-/** Adds a part of either version to a new state. */
+/** Loads one snapshot part, of any version, into a new state. */
 export function loadStore(state: StoreState, part: SavedPart): void {
   switch (part.type) {
     case 'head':
@@ -150,7 +151,10 @@ function plainChanges(records: readonly StoreRecord[]): SavedPart {
   }
 }
 
-/** A release that shared values with readers may have saved a Map or Set that a reader put in. */
+/**
+ * Converts a saved entry or change to a record. Older releases shared values with readers, so a
+ * snapshot may contain a Map or Set that a reader inserted. Those are converted to arrays.
+ */
 function loadRecord(plain: StoreEntry | StoreChange, begin?: Revision): StoreRecord {
   try {
     return recordOf(plain, begin)

@@ -1,18 +1,20 @@
-/** Values as the store keeps them: encoded, so that no caller shares memory with the state. */
+/**
+ * The format of stored values. They stay encoded, so that no caller shares memory with the state.
+ */
 import { messagePack } from '../../../common/codec/message-pack.ts'
 
 /**
- * The MessagePack bytes of a value. Short ones are a Latin-1 string, whose overhead is 16 bytes;
- * that of a `Uint8Array` is about 200.
+ * The MessagePack encoding of a value. A short value is kept as a Latin-1 string, which has 16
+ * bytes of overhead, compared with about 200 for a `Uint8Array`.
  */
 export type StoredValue = string | Uint8Array
 
 const STRING_BYTES_MAX = 2_048
-/** A value has at most 1 MiB, so this limit never applies. */
+/** The limit is set too high to ever apply, because a value has at most 1 MiB. */
 const codec = messagePack({ maxMessageValues: 2 ** 21 })
 const scratch = Buffer.alloc(STRING_BYTES_MAX)
 
-/** Copies encoded bytes. */
+/** Copies encoded bytes into a `StoredValue`. */
 export function storedBytes(bytes: Uint8Array, start = 0, end = bytes.length): StoredValue {
   if (end - start > STRING_BYTES_MAX) return new Uint8Array(bytes.subarray(start, end))
   if (bytes instanceof Buffer) return bytes.toString('latin1', start, end)
@@ -37,7 +39,7 @@ export function decodeValue(stored: StoredValue): unknown {
     : codec.decode(stored, 0, stored.length)
 }
 
-/** Returns what the decoded value counts towards `maxMessageValues`. */
+/** Returns how much the decoded value counts towards `maxMessageValues`. */
 export function countValues(stored: StoredValue): number {
   return codec.encode(decodeValue(stored), 0).values
 }
