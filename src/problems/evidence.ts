@@ -1,4 +1,4 @@
-/** The input of the rules: the reports of single nodes, and the groups derived from them. */
+/** The input of the rules that detect problems: the nodes' reports, and the Raft groups in them. */
 import type { Pid } from '../common/model/pid.ts'
 import type { NodeStatus, ReplicaSummary } from '../status/node-status.ts'
 
@@ -22,14 +22,14 @@ export interface NodeReport {
   readonly status?: NodeStatus
 }
 
-/** All that one observer knows at one moment. */
+/** Everything that one observer (a dashboard or a node) knows at one moment. */
 export interface Evidence {
   readonly nodes: readonly NodeReport[]
-  /** The statuses of the last seconds, by node and oldest first. */
+  /** Each node's statuses from the last seconds, oldest first. */
   readonly recent: ReadonlyMap<Pid, readonly NodeStatus[]>
-  /** The endpoints of the processes that have lately claimed one pid. */
+  /** Maps each duplicate pid to the endpoints of the processes that recently claimed it. */
   readonly claims: ReadonlyMap<Pid, readonly string[]>
-  /** The members of the groups that were seen before. */
+  /** The members of the Raft groups seen earlier, keyed by group name. */
   readonly groups?: ReadonlyMap<string, readonly Pid[]>
   readonly nowMs: number
 }
@@ -42,7 +42,7 @@ export interface Group {
   readonly name: string
   readonly leader: Member | undefined
   readonly members: readonly Member[]
-  /** Includes the voters that do not report. */
+  /** The pids of the members, including voters that do not report. */
   readonly pids: readonly number[]
 }
 
@@ -65,7 +65,7 @@ export function groupsOf(nodes: readonly NodeReport[]): Group[] {
     ({ pid, status }) => status?.replicas.map((one) => ({ ...one, pid })) ?? [],
   )
   const groups = [...groupBy(all, ({ group }) => group)].map(([name, members]) => {
-    // A deposed leader may not know it yet.
+    // Prefer the highest term, because a deposed leader may still report itself as leader.
     const newest = members.toSorted((a, b) => b.term - a.term)
     const leader = newest.find(({ role, state }) => role === 'leader' && state !== 'failed')
     const pids = new Set([
@@ -84,7 +84,7 @@ export interface JobRuns {
   readonly isRunning: boolean
 }
 
-/** Returns the runs of each job, by its name. */
+/** Returns the runs of each job, keyed by job name. */
 export function jobRuns(nodes: readonly NodeReport[]): Map<string, JobRuns[]> {
   const all = nodes.flatMap(({ pid, status }) => {
     const tallies = groupBy(status?.tallies ?? [], ({ type }) => type)

@@ -1,4 +1,4 @@
-/** Runs the rules, and then words what they have found. */
+/** Runs the rules that detect problems, and turns their findings into text. */
 import type { Pid } from '../common/model/pid.ts'
 import type { Evidence } from './evidence.ts'
 import { type NodesText, namingBy } from './format.ts'
@@ -17,14 +17,14 @@ import { wordNode } from './wording/nodes.ts'
 import { wordPath } from './wording/paths.ts'
 import { wordTally } from './wording/tallies.ts'
 
-/** An observer's own knowledge, besides the reports of the nodes. */
+/** What an observer (a dashboard or a node) knows besides the nodes' reports. */
 export interface Observer {
   readonly hosts?: ReadonlyMap<Pid, string> | undefined
-  /** Present if the observer hears from several nodes, and so can compare them. */
+  /** Set if the observer receives reports from several nodes, and so can compare them. */
   readonly agreement?: Agreement
 }
 
-/** Returns all problems, the gravest first. A group without a leader comes before the cause. */
+/** Returns all problems, most severe first. `no-leader` goes on top, even above its cause. */
 export function allProblems(
   evidence: Evidence,
   calls: ReadonlyMap<string, readonly NodeCalls[]> = new Map(),
@@ -49,7 +49,7 @@ export function allProblems(
   ].sort((a, b) => rank(a) - rank(b))
 }
 
-/** Turns diagnoses into the problems that are shown. */
+/** Adds the display text to each diagnosis. */
 export function worded<Detail>(
   diagnoses: readonly Diagnosis<Detail>[],
   word: (diagnosis: Diagnosis<Detail>, nodes: NodesText) => Wording,

@@ -1,9 +1,9 @@
-/** Numbers, times and lists as the page and the sentences of problems write them. */
+/** Formats numbers, times and lists for the dashboard and for problem texts. */
 
-/** A longer list names this many, and counts the others. */
+/** Maximum number of list items to show. The rest are only counted. */
 const NAMED_MAX = 4
 
-/** The formatter is created at its first use, because that loads the locale data. */
+/** Created lazily, because creating it loads the locale data. */
 let compact: Intl.NumberFormat | undefined
 
 /** Formats 12345 as 12.3K, and a missing value as a dash. */
@@ -52,7 +52,7 @@ export function labelOf(pid: number, host: string | undefined): string {
 /** Formats pids as `node 2` or `nodes 1–3, 7`. */
 export type NodesText = (...pids: readonly number[]) => string
 
-/** @param hosts the names of the instances among the nodes */
+/** @param hosts the host names of the nodes that use `joinCluster`, keyed by pid */
 export function namingBy(hosts: ReadonlyMap<number, string> = new Map()): NodesText {
   return (...given) => {
     const pids = [...new Set(given)].sort((a, b) => a - b)
@@ -70,7 +70,7 @@ const UNITS: readonly (readonly [ms: number, unit: string])[] = [
   [1_000, 's'],
 ]
 
-/** Formats milliseconds in the largest unit that they fill, such as `0.42 ms` or `3.1 s`. */
+/** Formats milliseconds in the largest fitting unit, such as `0.42 ms` or `3.1 s`. */
 export function duration(ms: number | null | undefined): string {
   if (ms === null || ms === undefined) return '–'
   const [size, unit] = UNITS.find(([one]) => ms >= one) ?? [1, 'ms']
@@ -83,7 +83,7 @@ export function percent(value: number | null | undefined): string {
   return value > 0 && value < 1 ? '<1%' : `${Math.round(value)}%`
 }
 
-/** Formats bytes in the largest unit that they fill, such as `1.5 MiB`. */
+/** Formats bytes in the largest fitting unit, such as `1.5 MiB`. */
 export function size(bytes: number): string {
   const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
   return `${Number((bytes / 1024 ** power).toFixed(1))} ${['B', 'KiB', 'MiB', 'GiB'][power]}`

@@ -1,4 +1,4 @@
-/** Follows problems over time: since when each holds, which come and go, and which have ended. */
+/** Tracks problems over time: when each began, which are flapping, and which have ended. */
 import { duration } from './format.ts'
 import type { DatedProblem, Problem } from './problem.ts'
 
@@ -9,20 +9,23 @@ const FLAPPING_TIMES = 3
 
 interface Known extends DatedProblem {
   readonly times: number
-  /** When its first and its latest occurrence were seen. `sinceMs` may be the same for all. */
+  /**
+   * When the first and the latest occurrence were seen. `sinceMs` may be the same for all
+   * occurrences.
+   */
   readonly firstMs: number
   readonly lastMs: number
 }
 
-/** The problems of one observer. All times are on its clock. */
+/** The problems that one observer has seen. All times are on the observer's clock. */
 export class ProblemLog {
-  /** The gravest first. */
+  /** The current problems, most severe first. */
   present: readonly DatedProblem[] = []
   #present = new Map<string, Known>()
   /** The problems that have ended, oldest first. */
   readonly #past = new Map<string, Known>()
 
-  /** The last problems that have ended, newest first. */
+  /** The most recently ended problems, newest first. */
   get past(): readonly DatedProblem[] {
     return [...this.#past.values()].toReversed().map(shown)
   }

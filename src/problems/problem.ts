@@ -1,39 +1,41 @@
-/** A problem as data, which a rule finds, and as text, which is written last. */
+/** The types of a problem: the data that a rule finds, and the text that is added later. */
 import type { Pid } from '../common/model/pid.ts'
 
-/** The verdict of a rule. `detail` has the facts that its sentence needs. */
+/** A problem that a rule has found. `detail` has the facts needed for its text. */
 export interface Diagnosis<Detail> {
-  /** With `subject`, or else with `pids`, the type identifies a problem for as long as it lasts. */
+  /** The kind of problem. With `subject` (or else `pids`), it identifies a problem over time. */
   readonly type: string
   readonly subject?: string | undefined
-  /** The subject as `health` gives it, if `subject` has more parts than one name. */
+  /** The subject that `health` reports, if `subject` is a compound key rather than a plain name. */
   readonly name?: string | undefined
-  /** Tells the cases of one type apart. `health` gives it to programs, so a released one stays. */
+  /**
+   * Distinguishes the cases of one type. `health` exposes it, so released values must not change.
+   */
   readonly cause?: string | undefined
   readonly tone: 'bad' | 'warn'
   /** The nodes that have the problem. */
   readonly pids: readonly Pid[]
-  /** How long the problem has held, if that is known. */
+  /** How long the problem has lasted, if known. */
   readonly ageMs?: number | undefined
   /** The key of the service that the problem concerns. */
   readonly service?: string
   readonly detail: Detail
 }
 
-/** The words for a diagnosis. No rule reads them. */
+/** The display text for a diagnosis. Rules never depend on it. */
 export interface Wording {
   readonly text: string
   readonly next?: string | undefined
-  /** The badge in the rows of the affected nodes. */
+  /** The dashboard badge for the affected nodes. */
   readonly mark?: string | undefined
 }
 
-/** A problem as it is shown. `about` is its subject. */
+/** A problem ready for display. `about` is its subject. */
 export interface Problem extends Omit<Diagnosis<never>, 'subject' | 'detail'>, Wording {
   readonly about?: string | undefined
 }
 
-/** A problem with its beginning, and its end once it is over. */
+/** A problem with its start time, and its end time once it is over. */
 export interface DatedProblem extends Problem {
   readonly sinceMs: number
   readonly untilMs?: number

@@ -1,4 +1,4 @@
-/** Turns the call reports of the last seconds into rates, error shares and percentiles. */
+/** Computes rates, error ratios and percentiles from recent call reports. */
 import { type CallReport, type NodeStatus, STATUS_MS } from '../status/node-status.ts'
 import { DURATION_BOUNDS_MS } from '../services/flow/call-meters.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -6,7 +6,7 @@ import { sum } from './format.ts'
 
 export type CallName = Pick<CallReport, 'side' | 'kind' | 'name'>
 
-/** Calls over the last 10 s. Shares and percentiles are null if no call has ended. */
+/** Call statistics for the last 10 s. Percentages and percentiles are null if no call has ended. */
 export interface CallMeasures {
   readonly perSecond: number
   readonly failedPercent: number | null
@@ -16,7 +16,7 @@ export interface CallMeasures {
   readonly waiting: number
 }
 
-/** The calls of one name on one side of one node. */
+/** One node's recent calls of one service, either as caller or as provider. */
 export interface NodeCalls extends CallName {
   readonly pid: Pid
   readonly perSecond: number
@@ -27,10 +27,15 @@ export interface NodeCalls extends CallName {
   readonly durations: ReadonlyMap<number, number>
   readonly errors: ReadonlyMap<string, number>
   readonly lastError: string | undefined
-  /** How long calls have been running without a result, and how long some have been waiting. */
+  /**
+   * How long calls have been running without any result. `waitingMs` is how long calls have been
+   * queued.
+   */
   readonly stuckMs: number
   readonly waitingMs: number
-  /** Whether handlers without a caller have held all slots in the last two statuses. */
+  /**
+   * Whether handlers whose callers have left held all concurrency slots in the last two statuses.
+   */
   readonly isHung: boolean
 }
 
@@ -96,7 +101,7 @@ export function totals<Key>(counts: readonly (readonly [Key, number])[]): Map<Ke
   return all
 }
 
-/** Interpolates within a bucket, as Prometheus does. */
+/** Estimates a quantile by interpolating within a histogram bucket, as Prometheus does. */
 function quantile(durations: ReadonlyMap<number, number>, rank: number): number | null {
   let below = 0
   for (const [upperMs, count] of [...durations].sort(([a], [b]) => a - b)) {
@@ -111,7 +116,10 @@ function quantile(durations: ReadonlyMap<number, number>, rank: number): number 
   return null
 }
 
-/** Lists the handlers that are idle, and those of a release that does not count calls. */
+/**
+ * Returns an empty report per handler, which covers idle handlers and releases without call
+ * metrics.
+ */
 function offeredBy({ services, calls }: NodeStatus): CallReport[] {
   return services.flatMap(([service, running]) => {
     const [, kind, name] = /^(request|stream|event) (.*)$/s.exec(service) ?? []

@@ -1,13 +1,18 @@
-/** Compares nodes that should agree: on who the members are, and on who runs each job. */
+/** Detects nodes that disagree about who the members are, or about who runs a job. */
 import type { Pid } from '../../common/model/pid.ts'
 import type { JobReport, JobState } from '../../common/ports/facilities/job-subscribers.ts'
 import type { MissingMember } from '../../common/ports/instance-view.ts'
 import { type NodeReport, groupBy, hasFailed, jobRuns } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
-/** Twice the 5 s for which nodes may disagree while an instance joins or a job moves. */
+/**
+ * How long a disagreement must last to be reported. Nodes normally disagree for up to 5 s while an
+ * instance joins or a job moves.
+ */
 const SETTLE_MS = 10_000
-/** Each of these names stands for many jobs. */
+/**
+ * The names that many different jobs share, and that are therefore never reported as running twice.
+ */
 const SHARED_NAMES = new Set(['withLock', '_OTHER'])
 
 export type AgreementDetail = Readonly<
@@ -18,10 +23,10 @@ export type AgreementDetail = Readonly<
   | { cause: 'job-nowhere'; name: string; group: string; stopping: readonly Pid[] }
 >
 type Found = Diagnosis<AgreementDetail>
-/** Notes that a difference holds now, and returns whether it has held for `SETTLE_MS`. */
+/** Records that a disagreement exists now, and returns whether it has lasted for `SETTLE_MS`. */
 type Lasts = (difference: string) => boolean
 
-/** Reports the differences that last. Its owner calls `compare` about once a second. */
+/** Reports lasting disagreements between nodes. Call `compare` about once a second. */
 export class Agreement {
   readonly #areInstances: boolean
   #sinceMs = new Map<string, number>()
@@ -44,7 +49,7 @@ export class Agreement {
   }
 }
 
-/** Returns one problem for all missing members. Members that still report are left to `split`. */
+/** Returns one problem for all missing members. `split` covers those that still report. */
 export function missingMembers(nodes: readonly NodeReport[]): Found[] {
   const reporting = new Set(nodes.map(({ pid, status }) => status && pid))
   const missed = nodes.flatMap(({ pid: by, status }) =>
@@ -76,7 +81,9 @@ function split(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
   ]
   const areLinked = (a: Pid, b: Pid): boolean =>
     statesOf(a, b).every((one) => one && !hasFailed(one))
-  // A failed link is reported separately. Its time counts, so that the split follows without a gap.
+  // Report a pair only if a link is missing altogether, since a failed link has its own rule. The
+  // timer already runs while the link is failed, so the split is reported as soon as the link is
+  // dropped.
   const areApart = (a: Pid, b: Pid): boolean =>
     a < b && !areLinked(a, b) && lasts(`apart ${a} ${b}`) && statesOf(a, b).includes(undefined)
   const pairs = all.flatMap((a) => all.filter((b) => areApart(a, b)).map((b) => [a, b]))
@@ -99,10 +106,11 @@ function split(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
 function doubledJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
   const subscribers = groupBy(subscribersOf(nodes), ({ name }) => name)
   return [...jobRuns(nodes)].flatMap(([name, runs]) => {
-    // Different stores may each have a singleton of one name.
+    // Skip a name that is used in several stores, since each may have its own singleton.
     const groups = new Set(subscribers.get(name)?.map(({ group }) => group))
     if (groups.size > 1 || SHARED_NAMES.has(name)) return []
-    // Nodes report at different moments, so only runs that last are known to overlap.
+    // Count only lasting runs: nodes report at different moments, so short runs may not really
+    // overlap.
     const pids = runs
       .filter(({ pid, started, isRunning }) => isRunning && lasts(`run ${pid} ${started} ${name}`))
       .map(({ pid }) => pid)
@@ -120,10 +128,10 @@ function idleJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
     const pidsIn = (...states: JobState[]): Pid[] =>
       all.filter(({ state }) => states.includes(state)).map(({ pid }) => pid)
     const [idle, stopping] = [pidsIn('waiting', 'standby'), pidsIn('stopping')]
-    // A standby knows of an owner, which need not report to this observer.
+    // A standby subscriber implies an owner, even if that owner does not report here.
     const owners = stopping.length > 0 ? pidsIn('running') : pidsIn('running', 'standby')
     if (owners.length > 0 || olderRuns.get(name)?.some(({ isRunning }) => isRunning)) return []
-    // A short job runs between two reports, and only its count of starts shows that.
+    // Restart the timer when a start count changes, since a short job can run between two reports.
     const starts = runs.get(name)?.map(({ started }) => started)
     if (idle.length === 0 || !lasts(`idle ${starts} ${subject}`)) return []
     const detail = { cause: 'job-nowhere', name, group, stopping } as const

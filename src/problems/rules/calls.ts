@@ -4,10 +4,13 @@ import type { Diagnosis } from '../problem.ts'
 import { type NodeCalls, keyOf, totals } from '../recent-calls.ts'
 
 const FAILED_SHARE = 0.05
-/** A service is slow if this share of its calls takes longer than `SLOW_MS`. */
+/** A service is slow if this fraction of its calls takes longer than `SLOW_MS`. */
 const SLOW_SHARE = 0.1
 export const SLOW_MS = 1_000
-/** Calls that wait or run for this long, with no result, have outlasted a request's timeout. */
+/**
+ * Calls count as stuck after waiting or running this long without a result. It exceeds a request's
+ * timeout.
+ */
 const STUCK_MS = 7_000
 
 export interface CallDetail {
@@ -17,7 +20,7 @@ export interface CallDetail {
 }
 type Found = Diagnosis<CallDetail>
 
-/** Returns one problem for each service and cause. */
+/** Returns one problem per service and cause. */
 export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]>): Found[] {
   return [...services].flatMap(([service, all]) => {
     const first = all[0] as NodeCalls
@@ -32,7 +35,8 @@ export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]
       return [{ type, tone, pids, ...fields, detail: { cause, calls } }]
     }
     if (first.side === 'caller') {
-      // The provider's problem says more than `REMOTE_ERROR`.
+      // Ignore `REMOTE_ERROR` if the provider reports failures, since its problem is more
+      // informative.
       const providers = services.get(keyOf({ ...first, side: 'provider' }))
       const ignored = providers?.some((one) => fails(one)) ? 'REMOTE_ERROR' : undefined
       return [
@@ -40,7 +44,7 @@ export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]
         ...found('waiting', (one) => one.waitingMs >= STUCK_MS && !fails(one, ignored)),
       ]
     }
-    // A stream lasts as long as its subscriber wants.
+    // Do not judge streams by duration: they last as long as their subscribers want.
     const isTimed = first.kind !== 'stream'
     const isStuck = (one: NodeCalls): boolean => one.stuckMs >= STUCK_MS && (isTimed || one.isHung)
     const isSlow = (one: NodeCalls): boolean =>

@@ -1,4 +1,4 @@
-/** Turns what `store status` would say about each group into problems, and adds stuck locks. */
+/** Reports the findings of `store status` for each Raft group as problems, and adds stuck locks. */
 import type { Pid } from '../../common/model/pid.ts'
 import type { LockReport } from '../../raft/replication/admin/report.ts'
 import {
@@ -14,7 +14,7 @@ import {
 import { type Group, type Member, type NodeReport, groupsOf, hasFailed } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
-/** The states that pass by themselves. */
+/** The replica states that resolve by themselves. */
 const PASSING = new Set<string>(['starting', 'joining', 'behind', 'recovering', 'removed'])
 
 export type GroupDetail = Readonly<
@@ -26,7 +26,7 @@ export type GroupDetail = Readonly<
 >
 type Found = Diagnosis<GroupDetail>
 
-/** @param known the members of groups that no node may report any more */
+/** @param known the members of groups seen earlier, to detect a group that has stopped reporting */
 export function diagnoseGroups(
   nodes: readonly NodeReport[],
   known: ReadonlyMap<string, readonly Pid[]> = new Map(),
@@ -40,9 +40,10 @@ export function diagnoseGroups(
     }),
     ...groups.flatMap((group) => {
       const survey = surveyOf(group, nodes)
-      // An absent node is a problem of its own.
+      // Skip unreachable nodes, which another rule reports.
       const findings = diagnose(survey).filter(({ type }) => type !== 'unreachable')
-      // A leader that reports its locks names them.
+      // Skip the generic lock warning if the leader reports its locks, since `lockProblems` names
+      // them.
       const locks = lockProblems(group)
       const warnings = warningsOf(survey).filter(
         ({ type }) => type !== 'lock-stuck' || !group.leader?.locks,
@@ -60,15 +61,18 @@ export function diagnoseGroups(
   ]
 }
 
-/** Assumes that a running member without a report is as healthy as the best reporting member. */
+/**
+ * Summarizes a group. A running member without a report is assumed to be as healthy as the best
+ * one.
+ */
 function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeReport[]): Survey {
   const best = leader ?? members.find(({ state }) => state === 'current') ?? (members[0] as Member)
   const surveyed = (member: Member): Surveyed => ({
     ...member,
-    // Releases before 0.5.0 do not say whom a replica follows.
+    // Releases before 0.5.0 do not report their leader, so assume the group's.
     leader:
       member.commitIndex === undefined && member.state !== 'cut-off' ? leader?.pid : member.leader,
-    // The text of a diverged replica may quote its data.
+    // Omit a diverged replica's text, which may quote its data.
     problem: member.state === 'diverged' ? undefined : member.problem,
     warnings: (member.warnings ?? []).map((one) => ({ problem: '', ...one })),
   })
@@ -97,7 +101,10 @@ function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeRe
   }
 }
 
-/** Unless a majority reports, the other voters may have a leader that these replicas do not hear. */
+/**
+ * Weakens a `no-leader` finding to "these replicas have not heard from a leader". Unless a majority
+ * reports, the other voters may well have one.
+ */
 function unheard(finding: Finding, group: Group, nodes: readonly NodeReport[]): Found | undefined {
   const { detail } = finding
   const isLeaderless = detail.cause === 'election' && detail.silentLeader === undefined
@@ -122,7 +129,10 @@ function problemOf(finding: Finding, { name: group, pids }: Group, tone: Found['
   return { type, subject: `${group} ${pid}`, name: group, tone, pids: [pid], ageMs, detail }
 }
 
-/** The members of a group mostly have disks of one kind, so slow ones make one problem. */
+/**
+ * Converts warnings to problems. Slow disks are merged into one, since members usually have similar
+ * disks.
+ */
 function warningProblems(warnings: readonly Finding[], group: Group): Found[] {
   const all = warnings.map((one) => problemOf(one, group, 'warn'))
   const slow = all.filter(({ type }) => type === 'disk-slow')

@@ -6,9 +6,15 @@ import type { NodeStatus } from '../../status/node-status.ts'
 import { type Evidence, type NodeReport, groupBy, hasFailed } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
-/** An event loop counts as blocked at this delay, at which a node also reports `event-loop-lag`. */
+/**
+ * The delay at which an event loop counts as blocked. Nodes emit `event-loop-lag` at the same
+ * delay.
+ */
 const BLOCKED_MS = 500
-/** A few heartbeats expire while a peer is away. More expired envelopes are a loss. */
+/**
+ * Minimum number of expired envelopes to report. A few heartbeats always expire while a peer is
+ * away.
+ */
 const EXPIRED_MIN = 50
 
 type Rise = 'blocked' | 'slow-consumer' | 'dead-letters' | 'envelopes-expire'
@@ -26,7 +32,7 @@ export type NodeDetail = Readonly<
 >
 type Found = Diagnosis<NodeDetail>
 
-/** Finds the nodes that cannot be reached, or that exist twice. */
+/** Finds unreachable nodes, failed links and duplicate pids. */
 export function diagnoseLinks(evidence: Evidence): Found[] {
   const { nodes } = evidence
   const absent = nodes.flatMap((node) => absence(node, nodes) ?? [])
@@ -74,7 +80,7 @@ function absence(node: NodeReport, nodes: readonly NodeReport[]): Found | undefi
   return { ...silent, cause: 'hidden', detail: { cause: 'hidden', reason, reporters } }
 }
 
-/** Returns one problem for each node that runs, and that others cannot reach. */
+/** Returns one problem per running node that others cannot reach. */
 function failedLinks(nodes: readonly NodeReport[]): Found[] {
   const cuts = nodes.flatMap(({ pid: from, status }) =>
     (status?.links ?? [])
@@ -95,7 +101,9 @@ function stateOfLink({ status }: NodeReport, to: Pid): string | undefined {
   return status?.links.find(([pid]) => pid === to)?.[1]
 }
 
-/** Only the senders know of a backlog, so their reports are grouped by receiver. */
+/**
+ * Finds slow receivers. Only senders report a backlog, so their reports are grouped by receiver.
+ */
 function slowConsumers(nodes: readonly NodeReport[]): Found[] {
   const backlogs = nodes.flatMap(({ pid: from, status }) =>
     (status?.backlogs ?? []).map(([to, channel, count]) => ({ from, to, channel, count })),
@@ -105,12 +113,14 @@ function slowConsumers(nodes: readonly NodeReport[]): Found[] {
   })
 }
 
-/** Nodes that are short of CPU mostly are so together, so they make one problem. */
+/**
+ * Returns one problem for all blocked event loops, since nodes usually run short of CPU together.
+ */
 function blockedLoops(nodes: readonly NodeReport[], recent: Evidence['recent']): Found[] {
   const blocked = nodes.flatMap(({ pid, status }) => {
     if (status === undefined) return []
     const statuses = recent.get(pid) ?? []
-    // Only a node that a dashboard watches measures single delays.
+    // Fall back to the total lag: a node measures single delays only while a dashboard watches it.
     const delays = statuses.flatMap((one) => one.process?.delayMs ?? [])
     const delayMs = delays.length > 0 ? Math.max(...delays) : riseOf(statuses, 'lagMs')
     const ofSyncs = status.replicas.map(({ blockedMs = 0 }) => blockedMs)

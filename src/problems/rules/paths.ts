@@ -1,4 +1,4 @@
-/** Finds the connections for topics and services that have failed, and the look-ups that fail. */
+/** Finds failed DNS lookups, and failed paths (the connections for topics and services). */
 import type { Pid } from '../../common/model/pid.ts'
 import type { LookUpFailure } from '../../common/ports/instance-view.ts'
 import type { DeadPath } from '../../status/node-status.ts'
@@ -14,7 +14,10 @@ export function diagnosePaths(nodes: readonly NodeReport[]): Found[] {
   return [...failedLookUps(nodes), ...deadPaths(nodes)]
 }
 
-/** Both ends report a path, and one bad host has many. So each goes to the end that has more. */
+/**
+ * Returns one problem per faulty host. Both ends report a failed connection, and one bad host
+ * causes many, so each is attributed to the end with more failures.
+ */
 function deadPaths(nodes: readonly NodeReport[]): Found[] {
   const all = nodes.flatMap(({ pid, status }) =>
     (status?.deadPaths ?? []).map((path) => ({ path, ends: [pid, path.pid] as const })),
@@ -26,7 +29,8 @@ function deadPaths(nodes: readonly NodeReport[]): Found[] {
   const worseOf = (a: Pid, b: Pid): Pid =>
     ((counts.get(a)?.length ?? 0) - (counts.get(b)?.length ?? 0) || b - a) > 0 ? a : b
   return [...groupBy(all, ({ ends }) => worseOf(...ends))].map(([pid, paths]) => {
-    // The end that cannot connect knows why. The other one only hears nothing.
+    // Prefer the report of the end that cannot connect: it knows the reason, while the other sees
+    // only silence.
     const { path } = paths.find((one) => !one.path.isStalled) ?? (paths[0] as (typeof all)[number])
     return {
       type: 'path-down',

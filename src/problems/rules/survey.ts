@@ -1,4 +1,7 @@
-/** Judges a group by its replicas' reports, for `store status`, the dashboard and `health`. */
+/**
+ * Diagnoses a Raft group from its replicas' reports, for `store status`, the dashboard and
+ * `health`.
+ */
 import { areForeign } from '../../raft/consensus/raft/origin.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TallyReport } from '../../common/ports/facilities/tallies.ts'
@@ -18,7 +21,7 @@ const WORKING = new Set<Surveyed['state']>([
   'diverged',
   'stalled',
 ])
-/** In a group that cannot commit, the other states are only consequences of that. */
+/** The states to report even if the group cannot commit. Other states are then mere symptoms. */
 const FAULTS = new Set<Surveyed['state']>([
   'unreachable',
   'no-replica',
@@ -28,28 +31,30 @@ const FAULTS = new Set<Surveyed['state']>([
   'disk-full',
 ])
 
-/** A node's replica as far as it is known. An older release reports only some fields. */
+/** What is known about one node's replica. Older releases report only some fields. */
 export interface Surveyed extends Partial<Omit<ReplicaReport, 'state' | 'store'>> {
   readonly pid: Pid
   readonly state: ReplicaState | 'unreachable' | 'no-replica'
   readonly store?: Partial<StoreReport> | undefined
-  /** The recent tallies of the replica's node. */
+  /** The recent event counters of the replica's node. */
   readonly tallies?: readonly TallyReport[] | undefined
 }
 
-/** A group, seen from outside. */
+/** The state of a Raft group, assembled from its replicas' reports. */
 export interface Survey {
   readonly group: string
   readonly leader: Surveyed | undefined
   readonly voters: readonly Pid[]
   readonly learners: readonly Pid[]
-  /** All members and all peers, by pid. */
+  /** The replica state of every member and every peer. */
   readonly nodes: readonly Surveyed[]
-  /** The other groups that those nodes have. */
+  /** The names of the other groups on these nodes. */
   readonly otherGroups: readonly string[]
 }
 
-/** A finding's facts. `canChange`: whether the group could remove or replace the member now. */
+/**
+ * The facts of a finding. `canChange` is whether the group could remove or replace the member now.
+ */
 export type FindingDetail = Readonly<
   | { cause: 'member'; member: Surveyed; canChange: boolean; isUndecided: boolean }
   | { cause: 'foreign'; canChange: boolean }
@@ -64,7 +69,7 @@ export type FindingDetail = Readonly<
   | { cause: 'no-majority'; available: number; voters: number; hindrance?: Hindrance | undefined }
 >
 
-/** The states of voters that run, and yet cannot make a majority. */
+/** The states in which a running voter cannot contribute to a quorum. */
 const HINDRANCES = ['disk-full', 'recovering'] as const
 type Hindrance = (typeof HINDRANCES)[number]
 
@@ -72,13 +77,13 @@ type Hindrance = (typeof HINDRANCES)[number]
 export interface Finding {
   /** A state or a warning of a replica, or a condition of the group such as `no-leader`. */
   readonly type: string
-  /** How long the finding has held, if a replica knows that. */
+  /** How long the condition has lasted, if a replica knows. */
   readonly ageMs?: number | undefined
   readonly pid?: Pid
   readonly detail: FindingDetail
 }
 
-/** Returns the findings, the gravest first. A healthy group has none. */
+/** Returns the findings, most severe first. A healthy group has none. */
 export function diagnose(survey: Survey): Finding[] {
   const { leader, voters, learners, nodes } = survey
   const ofGroup = outageOf(survey)
@@ -115,7 +120,7 @@ export function diagnose(survey: Survey): Finding[] {
     return { pid, type: 'foreign', ageMs: stateAgeMs, detail }
   })
   const split = splitOf(survey)
-  // Only the operator knows which of two serving groups is the right one.
+  // In a split brain, blame no folder: only the operator knows which group is the right one.
   if (split !== undefined) return [split, ...findings]
   return [...(ofGroup === undefined ? [] : [ofGroup]), ...ofFolders, ...findings]
 }
@@ -124,7 +129,7 @@ export function hasLostFolder({ warnings = [] }: Surveyed): boolean {
   return warnings.some(({ type }) => type === 'folder-missing')
 }
 
-/** A holder that keeps others waiting for this long needs attention. */
+/** How long a lock holder may keep others waiting before it is reported. */
 export const LOCK_BLOCKED_MS = 8_000
 
 /** Returns what needs attention although the replicas serve correctly. */
@@ -137,7 +142,7 @@ export function warningsOf({ nodes }: Survey): Finding[] {
   }
   const ofReplicas = nodes.flatMap(({ pid, warnings = [] }) =>
     warnings
-      // These are findings of `diagnose`.
+      // Skip the warnings that `diagnose` already reports.
       .filter(({ type }) => type !== 'state-mismatch' && type !== 'folder-missing')
       .map((warning): Finding => {
         const { type, ageMs } = warning
@@ -147,7 +152,7 @@ export function warningsOf({ nodes }: Survey): Finding[] {
   return blockedMs >= LOCK_BLOCKED_MS ? [...ofReplicas, stuck] : ofReplicas
 }
 
-/** Returns a finding if two members differ and neither knows that it is the wrong one. */
+/** Returns a finding if two members' states differ, and neither knows that it has diverged. */
 function undecidedMismatch(members: readonly Surveyed[]): Finding[] {
   const serving = members.filter(({ state }) => state === 'current')
   for (const { pid, differsFrom = [], warnings } of serving) {
@@ -161,7 +166,7 @@ function undecidedMismatch(members: readonly Surveyed[]): Finding[] {
   return []
 }
 
-/** Returns the nodes whose folder is of another founding than that of the group. */
+/** Returns the nodes whose data folder belongs to a different bootstrap of the group. */
 export function foreignNodes({ nodes, leader, voters }: Survey): readonly Surveyed[] {
   const { origin = [] } = leader ?? nodes.find((one) => `${one.voters}` === `${voters}`) ?? {}
   return nodes.filter(
@@ -170,7 +175,7 @@ export function foreignNodes({ nodes, leader, voters }: Survey): readonly Survey
   )
 }
 
-/** Returns a finding if several leaders each have a majority of their own. */
+/** Detects a split brain: several leaders that each have their own majority. */
 export function splitOf({ nodes }: Survey): Finding | undefined {
   const sides = nodes.flatMap(({ pid, role, term, voters = [] }) => {
     const own = nodes.filter(
@@ -182,7 +187,7 @@ export function splitOf({ nodes }: Survey): Finding | undefined {
   return sides.length < 2 ? undefined : { type: 'split', detail: { cause: 'split', sides } }
 }
 
-/** Returns why the group cannot commit, if it cannot. */
+/** Returns why the group cannot commit, or undefined if it can. */
 export function outageOf(survey: Survey): Finding | undefined {
   const { leader, voters, nodes, otherGroups } = survey
   if (leader !== undefined && isMajority(workingOf(survey, voters), voters)) {
@@ -207,7 +212,7 @@ export function outageOf(survey: Survey): Finding | undefined {
   if (isMajority(running, voters)) {
     const followed = running.find(({ state }) => state === 'current')?.leader
     const silentLeader = leader === undefined ? followed : undefined
-    // The problem of a replica that has no leader says what the election waits for.
+    // Find a leaderless replica whose `problem` explains what the election is waiting for.
     const waiting = running.find(
       ({ state, problem }) => (state === 'cut-off' || state === 'starting') && problem,
     )
@@ -221,13 +226,13 @@ export function outageOf(survey: Survey): Finding | undefined {
   return { type, ageMs, detail: { ...detail, hindrance } }
 }
 
-/** Returns for how long the other replicas have missed a node. */
+/** Returns the longest time that another replica has reported a node as absent. */
 function absenceMs({ nodes }: Survey, pid: Pid): number | undefined {
   const ages = nodes.flatMap(({ absences = [] }) => absences.filter(([one]) => one === pid))
   return ages.length === 0 ? undefined : Math.max(...ages.map(([, ageMs]) => ageMs))
 }
 
-/** Returns those of the pids whose replicas follow the leader and store its entries. */
+/** Returns the subset of `pids` whose replicas follow the leader and store its entries. */
 export function workingOf({ nodes, leader }: Survey, pids: readonly Pid[]): Pid[] {
   return nodes
     .filter((one) => pids.includes(one.pid) && WORKING.has(one.state))
@@ -239,7 +244,10 @@ export function isMajority(some: readonly unknown[], all: readonly unknown[]): b
   return 2 * some.length > all.length
 }
 
-/** Believes the leader with the most followers, or else the replica that has committed most. */
+/**
+ * Returns the membership according to the leader with the most followers, or else the replica with
+ * the highest commit index.
+ */
 export function membershipOf(
   nodes: readonly Surveyed[],
 ): Pick<Survey, 'leader' | 'voters' | 'learners'> {

@@ -1,20 +1,26 @@
-/** Finds the problems that come and go: restarts, lost links and locks, failed jobs, bad values. */
+/**
+ * Finds intermittent problems in event counters (tallies): restarts, lost links and locks, failed
+ * jobs, bad values.
+ */
 import type { Pid } from '../../common/model/pid.ts'
 import type { TallyReport, TallyType } from '../../common/ports/facilities/tallies.ts'
 import { groupBy } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
-/** One node and its tallies. */
+/** One node and its event counters. */
 export interface ReportingNode {
   readonly pid: Pid
   readonly tallies: readonly TallyReport[]
-  /** The number of voters in each of its groups. */
+  /** The number of voters in each of the node's Raft groups. */
   readonly voters: ReadonlyMap<string, number>
 }
 
 interface Rule {
   readonly tone: 'bad' | 'warn'
-  /** An episode is a problem from this many occurrences on, until the last one is this old. */
+  /**
+   * Minimum number of occurrences for a burst to be a problem. The problem ends `lastsMs` after the
+   * last occurrence.
+   */
   readonly least: number
   readonly lastsMs: number
 }
@@ -32,10 +38,10 @@ const RULES = {
   'member-missed': { tone: 'bad', least: 4, lastsMs: 10_000 },
   'group-replaced': { tone: 'bad', least: 1, lastsMs: Infinity },
 } satisfies Partial<Record<TallyType, Rule>>
-/** An election leaves requests unserved for less than this time. */
+/** Shorter bursts of unserved store requests are ignored, since an election can cause them. */
 const MISSED_MS = 5_000
 
-/** The episodes of one type and name, at the nodes where they are a problem. */
+/** The bursts of one counter, on the nodes where they are a problem. */
 export interface TallyDetail {
   readonly cause: keyof typeof RULES
   readonly counts: ReadonlyMap<Pid, number>
@@ -43,7 +49,7 @@ export interface TallyDetail {
   readonly spanMs: number
 }
 
-/** Returns one problem for each type and name. */
+/** Returns one problem per counter type and name. */
 export function diagnoseTallies(nodes: readonly ReportingNode[]): Diagnosis<TallyDetail>[] {
   const found = nodes.flatMap((node) =>
     node.tallies.flatMap(({ type, name, episode }) => {
@@ -75,17 +81,17 @@ function hasRule(type: TallyType): type is keyof typeof RULES {
   return Object.hasOwn(RULES, type)
 }
 
-/** Returns the count from which an episode has no ordinary explanation. */
+/** Returns the minimum number of occurrences for a burst to count as abnormal. */
 function leastOf(
   type: keyof typeof RULES,
   name: string,
   { tallies, voters }: ReportingNode,
 ): number {
   const { least } = RULES[type]
-  // A rolling restart may bring one leader for each voter.
+  // Allow one leader change per voter, as in a rolling restart.
   if (type === 'leader-changed') return Math.max(least, 1 + (voters.get(name) ?? 0))
   if (type !== 'link-lost') return least
-  // Each restart of a peer explains one loss of its link.
+  // Allow one more lost link per restart of the peer.
   const restarts = tallies.find((one) => one.type === 'peer-restarted' && one.name === name)
   return least + (restarts?.episode?.[0] ?? 0)
 }

@@ -1,4 +1,4 @@
-/** The sentences about nodes that disagree. */
+/** The problem texts for nodes that disagree. */
 import { type NodesText, capitalized, some } from '../format.ts'
 import type { Diagnosis, Wording } from '../problem.ts'
 import type { AgreementDetail } from '../rules/agreement.ts'

@@ -1,4 +1,4 @@
-/** The sentences about the calls of a service. */
+/** The problem texts for a service's calls. */
 import { type NodesText, duration, percent, plural, sum } from '../format.ts'
 import type { Diagnosis, Wording } from '../problem.ts'
 import type { NodeCalls } from '../recent-calls.ts'
@@ -40,7 +40,7 @@ export function wordCalls({ pids, detail }: Diagnosis<CallDetail>, nodes: NodesT
   }
 }
 
-/** Names the most frequent codes, and the latest message if a node has revealed one. */
+/** Lists the most frequent error codes, and the latest message if a node allows payloads. */
 function errorsOf(all: readonly NodeCalls[]): string {
   const message = all.find(({ lastError }) => lastError !== undefined)?.lastError
   const names = errorCodes(all).slice(0, 3)

@@ -1,4 +1,4 @@
-/** The sentences about groups, for a reader who sees several of them. */
+/** The problem texts for Raft groups. Each names its group, since several may be shown. */
 import { type NodesText, capitalized, duration, plural } from '../format.ts'
 import type { Diagnosis, Wording } from '../problem.ts'
 import type { GroupDetail } from '../rules/groups.ts'

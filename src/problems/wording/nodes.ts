@@ -1,4 +1,4 @@
-/** The sentences about single nodes and their links. */
+/** The problem texts for single nodes and their links. */
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import { BACKLOG_REPORTS, STATUS_MS } from '../../status/node-status.ts'
 import { type NodesText, capitalized, duration, plural, sum } from '../format.ts'

@@ -1,4 +1,4 @@
-/** The sentences about dead paths and failing look-ups. */
+/** The problem texts for failed topic and service connections, and for failed lookups. */
 import { type NodesText, capitalized } from '../format.ts'
 import type { Diagnosis, Wording } from '../problem.ts'
 import type { PathDetail } from '../rules/paths.ts'

@@ -1,4 +1,4 @@
-/** The words for the findings about a group, which `store status` and the dashboard share. */
+/** The texts for findings about a Raft group, shared by `store status` and the dashboard. */
 import type { Pid } from '../../common/model/pid.ts'
 import type { ReplicaWarning } from '../../raft/replication/admin/report.ts'
 import { type Finding, type FindingDetail, hasLostFolder } from '../rules/survey.ts'
@@ -25,7 +25,10 @@ const NO_MAJORITY = {
     'start a member whose log is whole; if there is none, put back the files that a copy has missed, or run ' +
     '"store recover --accept-loss" on the newest folder',
 }
-/** Fallbacks for when a replica's own text is withheld as a payload, or its release has none. */
+/**
+ * Fallback texts, for a replica that withholds its own text as a payload, or is too old to send
+ * one.
+ */
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   stalled: 'is not committing, although entries are waiting',
   diverged: 'has diverged: its state differs from the majority’s',
@@ -33,26 +36,29 @@ const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   'snapshot-failed': 'cannot save a snapshot',
 }
 
-/** A change of one member. */
+/** A membership change for one member. */
 export type MemberAction = 'add' | 'remove' | 'replace'
 
-/** Returns the command line for a change. */
+/** Returns the command line that makes a membership change. */
 export type CommandOf = (action: MemberAction, pid: Pid) => string
 
-/** A problem and its remedy. Each caller words `owner` in its own way; '' needs no name. */
+/**
+ * A problem and its remedy. `owner` is the subject of the sentence, which each caller phrases
+ * itself; '' means none.
+ */
 export type Phrase = readonly [
   owner: 'group' | 'store' | 'replica' | 'failed-replica' | 'leader' | '',
   predicate: string,
   next: string,
 ]
 
-/** A finding as the commands print it. */
+/** A finding as the CLI prints it. */
 export interface Clause extends Omit<Finding, 'detail'> {
   readonly problem: string
   readonly next: string
 }
 
-/** Words a finding for a command, which shows one group and so does not name it. */
+/** Formats a finding for the CLI, which shows only one group and so omits its name. */
 export function clauseOf(finding: Finding, group: string, commandOf?: CommandOf): Clause {
   const [owner, predicate, next] = phraseOf(finding, group, commandOf)
   const { detail: _, ...fields } = finding
@@ -67,7 +73,7 @@ export function clauseOf(finding: Finding, group: string, commandOf?: CommandOf)
   return { ...fields, problem: name + predicate, next }
 }
 
-/** Words a finding as the message of an error. */
+/** Formats a finding as an error message. */
 export function messageOfFinding(finding: Finding, group: string): string {
   const { problem, next } = clauseOf(finding, group)
   return `${problem}: ${next}`
@@ -170,7 +176,7 @@ function phraseOfMember(
       return says('has a folder that the group does not recognize', next)
     }
     case 'failed': {
-      // Releases before 0.8.0 name the code only in their text.
+      // Releases before 0.8.0 have the error code only in their text.
       const next = (member.errorCode ?? problem).includes('INVARIANT_VIOLATED')
         ? 'its folder may have writes that the others lack: to keep them, run "store recover" on it; ' +
           `to give them up, set it aside, start the node with an empty one, then: ${replace}`

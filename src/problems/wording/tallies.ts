@@ -1,4 +1,4 @@
-/** The sentences about intermittent problems. */
+/** The texts for intermittent problems. */
 import { type NodesText, capitalized, duration, plural, sum } from '../format.ts'
 import type { Diagnosis, Wording } from '../problem.ts'
 import type { TallyDetail } from '../rules/tallies.ts'
