@@ -1,4 +1,4 @@
-/** The options that every store has, with or without a replica. */
+/** The options shared by `openStore` and `connectStore`. */
 import { A_SCHEMA, type Decode, decodeWith } from '../../../common/handlers/decode-with.ts'
 import type { ClientOptions } from './store.ts'
 import type { Random } from '../../../common/base/seeded-random.ts'
@@ -9,20 +9,20 @@ import { defaultScheduler, systemRandom } from '../../../common/runtime/system.t
 const VALUE_BYTES = 1024 * 1024
 const PENDING_MAX = 10_000
 
-/** The options of a store handle, with their defaults. */
+/** The options of a store handle, with defaults applied. */
 export interface ClientSetup {
   readonly scheduler: SchedulerLike
   readonly random: Random
   readonly maxValueBytes: number
   readonly maxPending: number
-  /** Decodes the values. */
+  /** Validates and decodes values with the schema, if there is one. */
   readonly decode: Decode<unknown> | undefined
 }
 
-/** The rules of the options that only a store has. */
+/** The validation rules for the store-specific options. */
 export const CLIENT_RULES = { maxValueBytes: countFrom({ min: 1 }), schema: A_SCHEMA }
 
-/** @param call the function with the options, for messages */
+/** @param call the name of the calling function, for error messages */
 export function clientSetupOf(
   call: string,
   options: ClientOptions & {

@@ -88,7 +88,7 @@ export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): St
   checkArgument('connectStore', 'mailbox', mailbox, A_MAILBOX)
   mailbox = mailboxOfGroup(mailbox)
   checkOptions('connectStore', options, OPTIONS)
-  // A message would carry another name.
+  // Reject lone surrogates, because encoding would replace them and so change the group's name.
   if (!options.group.isWellFormed())
     throw invalidArgument('connectStore', ['group: expected well-formed Unicode'])
   const setup = clientSetupOf('connectStore', options)

@@ -1,4 +1,4 @@
-/** Lets a close finish the writes of a store handle that were subscribed to before. */
+/** Makes a close wait for the writes that a store handle began earlier. */
 import {
   EMPTY,
   Observable,
@@ -16,15 +16,15 @@ import type { Work } from '../../../common/ports/facilities/running-work.ts'
 import type { LateGuard } from '../../../common/runtime/late-subscriptions.ts'
 import type { StoreAccess } from './shared/store-access.ts'
 
-/** What the public writes of a handle pass through, so that a close waits for them. */
+/** Operators that wrap a handle's public writes, so that a close waits for them. */
 export interface WriteGuards {
   readonly writeGuard: LateGuard
   readonly updateGuard: LateGuard
-  /** For the run of an `update`'s function, which may wait for a write of its own. */
+  /** Wraps a run of an `update` callback, which may itself wait for another write. */
   readonly changeGuard: LateGuard
 }
 
-/** Returns the guards of all public writes, and the work that finishes them. */
+/** Returns the guards for all public writes, and the close step that waits for those writes. */
 export function pendingWrites(
   access: StoreAccess,
   lateGuard: LateGuard,
@@ -32,14 +32,15 @@ export function pendingWrites(
   const progress = new Subject<void>()
   let count = 0
   let earlierUpdates = 0
-  /** The orders of the running functions of updates, the oldest first. */
+  /** The sequence numbers of the running `update` callbacks, oldest first. */
   const runningChanges = new Set<number>()
   let isClosing = false
   const onEnded = (): void => {
     if (--count === 0) progress.next()
   }
   const subscribe = <T>(write: Observable<T>, subscriber: Subscriber<T>): void => {
-    // A later write is not sent, so that it fails with `CLOSED`, and leaves no doubt.
+    // During a close, do not send a new write, so that it fails with `CLOSED` and has certainly had
+    // no effect. The exception is while the callback of an earlier `update` may be waiting for it.
     if (isClosing && (earlierUpdates === 0 || runningChanges.size === 0)) {
       const ended = access.ended.pipe(catchError(() => EMPTY))
       return lateGuard.subscribe(concat(ended, write), subscriber)
@@ -67,7 +68,7 @@ export function pendingWrites(
       startWith(undefined),
       takeWhile(() => count > 0),
     )
-    // A write whose subscriber has left may still wait for its turn.
+    // Also wait for writes whose subscriber has unsubscribed, which may still be queued.
     return concat(subscribed, access.untilAnswered()).pipe(takeUntil(access.outOfContact))
   })
   const awaited = (): string[] =>

@@ -51,7 +51,7 @@ const VIEW_OPTIONS = { optional: { schema: A_SCHEMA, rejected: A_SINK } }
 type Job<T> = (lock: JobLock) => ObservableInput<T>
 type JobOptions = NonNullable<Parameters<Store['withLock']>[2]>
 
-/** A store through any access. */
+/** Implements `Store` on top of a local or remote `StoreAccess`. */
 export class StoreClient extends KeyCalls implements Store {
   readonly closing: Observable<void>
   readonly #setup: KeySetup
@@ -59,7 +59,7 @@ export class StoreClient extends KeyCalls implements Store {
   readonly #leaseGuard: LateGuard
   readonly #work: RunningWork
   readonly #updateQueues = new Map<string, UpdateQueue>()
-  /** What ties the handle to its node. */
+  /** The subscriptions that tie the handle to its node. */
   readonly #subscriptions = new Subscription()
   #closed: Promise<void> | undefined
 
@@ -95,7 +95,7 @@ export class StoreClient extends KeyCalls implements Store {
     const work = (this.#work = workWithin(mailbox, options.scheduler))
     this.#leaseGuard = lateGuard(services?.late, () => this.#leases.isClosing)
     this.#setup = setup
-    // Its subscribers leave before a job is aborted, and so before any error.
+    // Subscribe first, so that `closing` emits before any job is aborted or any error is delivered.
     const closing = new AsyncSubject<void>()
     work.stopping.subscribe(closing)
     this.closing = markedProperty('store.closing', this.#leaseGuard(inSubscriberContext(closing)))
@@ -107,12 +107,14 @@ export class StoreClient extends KeyCalls implements Store {
     this.#subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#end().subscribe()))
   }
 
-  /** For backups, which work below schemas and in pages. */
+  /** Returns a handle's `StoreAccess`, for backups, which bypass schemas and read page by page. */
   static accessOf(store: StoreClient): StoreAccess {
     return store.#setup.access
   }
 
-  /** Returns what `updateOnce` needs of a handle, or undefined for any other object. */
+  /**
+   * Returns the internals that `updateOnce` needs, or undefined if `store` is not a store handle.
+   */
   static updatesOf(
     store: object,
   ): readonly [KeySetup, queues: Map<string, UpdateQueue>] | undefined {

@@ -1,12 +1,12 @@
-/** Names a key whose updates wait because it is busy. */
+/** Warns when updates are delayed by contention on a key. */
 import type { Warn } from '../shared/store-access.ts'
 
 /**
- * The delay at which a key counts as busy. It is far longer than the few attempts that an update
- * loses to writers who alternate.
+ * How long an update must keep conflicting before a warning. This is far longer than the few
+ * attempts that it loses when writers take turns.
  */
 const CONFLICTS_MS = 5_000
-/** Well below the usual timeout of 5 s, after which a call no longer waits. */
+/** How long an update may be queued before a warning. Well below the usual call timeout of 5 s. */
 const BACKLOG_MS = 2_000
 const TO_ONE_NODE = 'send its requests to one node with oneOf({ key })'
 const CONFLICT_ADVICE = {
@@ -14,7 +14,7 @@ const CONFLICT_ADVICE = {
   updateOnce: `${TO_ONE_NODE} and call updateOnce there`,
 }
 
-/** The warnings of one store handle, each of which appears once. */
+/** The contention warnings of one store handle. Each is printed only once. */
 export class BusyKeyWarnings {
   readonly #warn: Warn
   #hasWarnedOfConflicts = false
@@ -24,7 +24,7 @@ export class BusyKeyWarnings {
     this.#warn = warn
   }
 
-  /** For this long, other writers have changed the key between a call's read and its write. */
+  /** Warns if a call's writes have conflicted with other writers for too long. */
   onConflict(call: keyof typeof CONFLICT_ADVICE, key: string, conflictsMs: number): void {
     if (this.#hasWarnedOfConflicts || conflictsMs < CONFLICTS_MS) return
     this.#hasWarnedOfConflicts = true
@@ -34,7 +34,9 @@ export class BusyKeyWarnings {
     )
   }
 
-  /** An `update` has waited this long behind others of its key that succeeded. */
+  /**
+   * Warns if an `update` has been queued for too long behind successful updates of the same key.
+   */
   readonly onWaited = (key: string, waitedMs: number): void => {
     if (this.#hasWarnedOfBacklog || waitedMs < BACKLOG_MS) return
     this.#hasWarnedOfBacklog = true

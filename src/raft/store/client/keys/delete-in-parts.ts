@@ -1,20 +1,21 @@
-/** Deletes the keys under a prefix by many small transactions, between which other commands run. */
+/**
+ * Deletes the keys under a prefix in many small transactions, so other commands can run in between.
+ */
 import { EMPTY, type Observable, concatMap, expand, from, map, mergeMap, of, reduce } from 'rxjs'
 import { type StoreAccess, retryAfter } from '../shared/store-access.ts'
 import type { Written } from '../store.ts'
 
 const LISTED_KEYS = 1_000
-/** The limit of a transaction. */
+/** Maximum number of keys per transaction. */
 const PART_KEYS = 100
-/** What a deletion takes in a command, beside its key. */
+/** Overhead of one deletion in a command, excluding its key. */
 const WRITE_BYTES = 32
 
 type Deleted = Written & { readonly deleted: number }
 
 /**
- * Emits once, when it has passed the last key.
- *
- * @param remove deletes keys, which have their full names
+ * Deletes all keys under `prefix`, and emits once at the end.
+ * @param remove deletes a list of keys, which include the view's prefix
  */
 export function deleteInParts(
   access: StoreAccess,

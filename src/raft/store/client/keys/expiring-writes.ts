@@ -1,15 +1,15 @@
 /**
- * Writes keys that expire: each gets a lease that nobody renews. The store may end that lease after
- * `EMPTY_LEASE_MS` if it has no key, however long its `ttlMs` is.
+ * Writes keys with `ttlMs`, by attaching each to a lease that is left to expire. The store may end
+ * a lease that has no key after `EMPTY_LEASE_MS`, however long its `ttlMs` is.
  *
- * A lease gets its time only from the second clock entry after its grant (see `leases.ts`), which
- * leaves half a second. Writes with one `ttlMs` in the first half of that share a lease, so that a
- * busy writer needs four leases a second, and not one per key. A write that took longer renews its
- * lease until it is answered, so that the key's time counts from the write.
+ * A lease's TTL starts only at the second clock entry after its grant (see `leases.ts`), which
+ * leaves 500 ms of slack. Writes with the same `ttlMs` within 250 ms share a lease, so a busy
+ * writer needs four leases per second instead of one per key. A slower write renews its lease until
+ * it is answered, so that the key's TTL counts from the write.
  *
- * A write whose lease has ended in a stall asks for another one before it is sent. A lease may still
- * end while its write is under way. That write has no effect. It is repeated with a new lease, unless
- * a later write to one of its keys has begun, which it would undo.
+ * If a lease has expired during a stall, the write requests a new one before it is sent. If a lease
+ * expires while the write is in flight, the write has no effect and is retried with a new lease. It
+ * fails instead if a later write to one of its keys has begun, which the retry would undo.
  */
 import {
   AsyncSubject,
@@ -45,22 +45,25 @@ import type { WriteGate } from '../watches/write-gate.ts'
 import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
 
 const FRESH_MS = 250
-/** The most grants that are cached for sharing. Each takes about 1.5 kB, so they stay under 2 MB. */
+/** Maximum number of grants cached for sharing. Each takes about 1.5 kB, so under 2 MB in total. */
 const GRANTS_MAX = 1_000
 const ATTEMPTS_MAX = 3
-/** Longer than a slow write, and shorter than the restarts that raise `maxLeaseMs`. */
+/**
+ * How long a refused `ttlMs` is cached. Longer than a slow write, and shorter than the restarts
+ * needed to raise `maxLeaseMs`.
+ */
 const REFUSAL_MS = 2_000
 const KEPT = { resetOnError: false, resetOnComplete: false, resetOnRefCountZero: false }
 
 type Answer = { readonly result: StoreResult }
 
-/** The leases of one attempt, by their `ttlMs`, and when the first of them was asked for. */
+/** The leases for one write attempt, keyed by `ttlMs`, and when the first was requested. */
 interface Granted {
   readonly leases: ReadonlyMap<number, LeaseId>
   readonly askedMs: number
 }
 
-/** The latest refusal of a lease that was too long. It holds only under that leader. */
+/** The latest refusal of a `ttlMs` above `maxLeaseMs`. It is valid only while `leader` leads. */
 interface Refusal {
   readonly maxLeaseMs: number
   readonly atMs: number
@@ -72,14 +75,14 @@ export class ExpiringWrites {
   readonly #access: StoreAccess
   readonly #gate: WriteGate
   readonly #scheduler: SchedulerLike
-  /** The grants since `#sinceMs`, by their `ttlMs`. Each is proposed once for all its subscribers. */
+  /** The grants requested since `#sinceMs`, keyed by `ttlMs`. Each is proposed only once. */
   readonly #grants = new Map<number, Observable<Answer>>()
   #sinceMs = -Infinity
-  /** Completes when the latest grant has its answer, and is `EMPTY` from then on. */
+  /** Completes when the latest grant is answered, and is then reset to `EMPTY`. */
   #untilGranted: Observable<never> = EMPTY
-  /** The keys whose latest write expires and has no answer, with that write. */
+  /** Maps each key to its latest write, if that write has a `ttlMs` and is still unanswered. */
   readonly #latest = new Map<string, WriteCommand>()
-  /** The renewals of the leases whose writes have no answer. */
+  /** The shared renewal loop of each lease that has unanswered writes. */
   readonly #renewals = new Map<LeaseId, Observable<never>>()
   #refusal: Refusal | undefined
 
@@ -89,7 +92,10 @@ export class ExpiringWrites {
     this.#scheduler = scheduler
   }
 
-  /** Proposes a transaction once, as `StoreAccess.propose` does, in the order of the writes. */
+  /**
+   * Obtains the leases for a transaction, and proposes it once, in order with the handle's other
+   * writes.
+   */
   propose(call: string, command: WriteCommand, heldMax?: number, attempt = 1): Observable<Answer> {
     const keys = keysOf(command) ?? []
     const isLatest = (key: string): boolean => this.#latest.get(key) === command
@@ -100,7 +106,7 @@ export class ExpiringWrites {
     const begin = (granted: Granted): Observable<Answer> =>
       this.#access.propose(withLeases(command, granted)).pipe(
         takeUntil(this.#keepAllAlive(granted)),
-        // A write that was refused at once may come again, and then needs a fresh lease.
+        // Forget a write that failed with `OVERLOADED`, so that a retry gets a fresh lease.
         tap({ error: (error) => isClusterError(error, 'OVERLOADED') && (outcome = undefined) }),
         switchMap((answer) => {
           if ((answer.result as TransactResult).outcome !== 'no-lease')
@@ -111,7 +117,8 @@ export class ExpiringWrites {
             : of(answer)
         }),
         finalize(forget),
-        // It goes on without subscribers, so that a later one causes no late renewal.
+        // Keep running without subscribers, so that a later subscription does not renew the lease
+        // late.
         share({ connector: () => new AsyncSubject(), ...KEPT }),
       )
     return new Observable((subscriber) => {
@@ -119,7 +126,7 @@ export class ExpiringWrites {
       for (const key of keys) this.#latest.set(key, command)
       subscriber.add(() => outcome === undefined && forget())
       let granted: Granted | undefined
-      // Later writes wait at the gate, behind this one, until the leases are there.
+      // Block later writes at the gate until the leases are granted, to keep the order.
       const granting = this.#gate.before(this.#liveGrant(call, command))
       const error = (thrown: unknown): void => subscriber.error(thrown)
       const next = (leases: Granted): void => {
@@ -132,7 +139,7 @@ export class ExpiringWrites {
     })
   }
 
-  /** @throws ClusterError `INVALID_ARGUMENT` if the store has just refused such a `ttlMs` */
+  /** @throws ClusterError `INVALID_ARGUMENT` if `ttlMs` exceeds the limit in a recent refusal */
   checkTtl(call: string, ttlMs: number): void {
     this.#dropFormerRefusal()
     if (this.#refusal === undefined) return
@@ -141,7 +148,7 @@ export class ExpiringWrites {
       throw tooLongError(call, ttlMs, maxLeaseMs)
   }
 
-  /** Takes note of a write without `ttlMs`, which no earlier write may follow. */
+  /** Records a write without `ttlMs`, so that no earlier write to its keys is retried after it. */
   onWrite(command: StoreCommand): void {
     if (this.#latest.size === 0) return
     if (command.type !== 'delete-prefix')
@@ -154,11 +161,13 @@ export class ExpiringWrites {
   #dropFormerRefusal(): void {
     if (this.#refusal === undefined || this.#refusal.leader === this.#access.leader) return
     this.#refusal = undefined
-    // The refused grant is still among the shared ones.
+    // Invalidate the cached grants too, since they include the refused one.
     this.#sinceMs = -Infinity
   }
 
-  /** Renews the leases while it is subscribed to: their write may wait behind many others. */
+  /**
+   * Renews the leases while subscribed to, because their write may be queued behind many others.
+   */
   #keepAllAlive({ leases }: Granted): Observable<never> {
     return merge(...[...leases.values()].map((lease) => this.#keepAlive(lease)))
   }
@@ -176,13 +185,15 @@ export class ExpiringWrites {
     return renewals
   }
 
-  /** Asks once more if the leases are over by the time that the write is next in order. */
+  /**
+   * Obtains a write's leases, and requests new ones if they may have expired before it can be sent.
+   */
   #liveGrant(call: string, command: WriteCommand): Observable<Granted> {
     const isOver = ({ leases, askedMs }: Granted): boolean => {
       const lastsMs = Math.min(EMPTY_LEASE_MS, ...leases.keys())
       return this.#scheduler.now() - askedMs >= Math.max(2 * FRESH_MS, lastsMs)
     }
-    // An earlier write with another `ttlMs` may hold the gate until its own grant is answered.
+    // Wait for earlier grants too, since a write with another `ttlMs` may still block the gate.
     const [first, earlier] = [this.#grant(call, command), this.#untilGranted]
     const ordered = earlier === EMPTY ? first : concat(first, earlier).pipe(last())
     return ordered.pipe(switchMap((one) => (isOver(one) ? this.#grant(call, command) : of(one))))
@@ -208,7 +219,7 @@ export class ExpiringWrites {
       ),
     )
     const [only, second] = pairs
-    // Nearly every write has one `ttlMs`, and `forkJoin` would add a tenth to its CPU time.
+    // Avoid `forkJoin` for the usual single `ttlMs`, as it would add 10% to the write's CPU time.
     return only !== undefined && second === undefined
       ? only.pipe(map((pair) => ({ leases: new Map([pair]), askedMs })))
       : forkJoin(pairs).pipe(map((all) => ({ leases: new Map(all), askedMs })))
@@ -237,7 +248,7 @@ export class ExpiringWrites {
       : this.#renew([...leases.values()])
   }
 
-  /** The answer of the write says what matters, whatever becomes of a renewal. */
+  /** Renews leases and ignores failures, because the write's own result reports a lost lease. */
   #renew(leases: readonly LeaseId[]): Observable<never> {
     const renewals = leases.map((lease) => this.#access.upkeep({ type: 'renew', lease }))
     return onErrorResumeNext(renewals).pipe(ignoreElements())

@@ -1,4 +1,4 @@
-/** The calls on keys, of a whole store or a view, as commands and queries of its group. */
+/** Turns the key-value calls of a store or view into commands and queries for its Raft group. */
 import {
   A_BOOLEAN,
   A_FUNCTION,
@@ -69,7 +69,7 @@ const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
 type PutOptions = NonNullable<Parameters<StoreView['put']>[2]>
 type Listing = Extract<StoreUpdate, { readonly type: 'state' }>
 
-/** See `StoreView`. */
+/** Implements `StoreView`, which documents the methods. */
 export class KeyCalls implements StoreView {
   readonly #setup: KeySetup
 
@@ -83,7 +83,10 @@ export class KeyCalls implements StoreView {
     return marked('store.put', this.#write('put', { then: [{ put: key, value, lease, ttlMs }] }))
   }
 
-  /** @param options there are none, but a JavaScript caller may expect a condition to work */
+  /**
+   * @param options checked although there are none, because a JavaScript caller may pass a
+   *   condition
+   */
   delete(key: string, options?: unknown): Observable<Written> {
     if (isObject(options)) checkWriteOptions(this.#setup, 'delete', 'options', options, [])
     return marked('store.delete', this.#write('delete', { then: [{ delete: key }] }))
@@ -94,7 +97,7 @@ export class KeyCalls implements StoreView {
       type: 'delete-prefix',
       prefix: fullPrefix('deletePrefix', this.#setup.prefix, prefix),
     } as const
-    // As a callback of `map`, it gets an index.
+    // `options` may be a number: the index that `map` passes to its callback.
     if (isObject(options) && 'atomic' in options) {
       checkOptions('deletePrefix', options, { optional: { atomic: A_BOOLEAN } })
       if (options['atomic'] === false) {
@@ -112,7 +115,7 @@ export class KeyCalls implements StoreView {
       )
     }
     return inSubscriberContext(proposeInOrder(this.#setup, command)).pipe(
-      // A member of an earlier release throws at a command that it does not know.
+      // A member of an older release fails an unknown command with `COMMAND_FAILED`.
       catchError((error: unknown) =>
         isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),
       ),
@@ -138,7 +141,7 @@ export class KeyCalls implements StoreView {
     return inSubscriberContext(writeGuard(deleteInParts(access, fullName, remove)))
   }
 
-  /** A JavaScript caller's `lease` or `ttlMs` is honoured in either object. */
+  /** Accepts `lease` and `ttlMs` in either `condition` or `options`, for JavaScript callers. */
   cas(
     key: string,
     condition: { readonly ifRevision: Revision } & PutOptions,
@@ -166,7 +169,7 @@ export class KeyCalls implements StoreView {
     const full = fullKey('update', prefix, key)
     checkArgument('update', 'change', change, A_FUNCTION)
     const ttlMs = updateTtlOf(this.#setup, options)
-    /** A later subscription joins this write, unless its condition has failed. */
+    /** The pending or completed write, which later subscriptions share. Reset after a conflict. */
     let written: Observable<TransactionResult & { readonly value: unknown }> | undefined
     const write = ({ revision = 0, lease }: Partial<StoreRecord>, value: unknown) => {
       if (value === undefined)
@@ -186,7 +189,7 @@ export class KeyCalls implements StoreView {
       access.read({ type: 'get', key: full }, 'linearizable'),
     ).pipe(
       switchMap(({ records: [record] }) => {
-        // Without the sink: an invalid value must not be overwritten as if it were absent.
+        // Omit `rejected`, so that an invalid value throws and is not overwritten as if absent.
         const present = decodedEntry(this.#setup, record, undefined)?.value
         const checkLoss = watchSchema(this.#setup, 'update', record, present)
         const value = defer(() => {
@@ -245,7 +248,8 @@ export class KeyCalls implements StoreView {
     const all = this.#query('list', prefix)
     checkOptions('list', options, { optional: LIST_OPTIONS })
     const { limit = Infinity, first = '', read = 'linearizable' } = options
-    // Rejected entries do not count towards the limit: a short list means that there are no more.
+    // Apply the limit after filtering out rejected entries, since a short list must mean that there
+    // are no more.
     const isFiltered = this.#setup.rejected !== undefined
     const query = {
       ...all,
@@ -264,13 +268,13 @@ export class KeyCalls implements StoreView {
   }
 
   watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
-    // Without entries, the answer still has the revision.
+    // Read zero entries, only to get the current revision.
     const query = { ...this.#query('watch', prefix), limit: 0, follow: true }
     checkOptions('watch', options, { optional: WATCH_OPTIONS })
     const { access, feed, gate, scheduler } = this.#setup
     const { from } = options
     const start = access.read(query, 'linearizable')
-    // There are many watchers, and each operator would be a further step for every change.
+    // Avoid operators here. There can be many watchers, and each operator adds a step per change.
     const changes = new Observable<StoreChange>((subscriber) => {
       const batches = slicing(subscriber, scheduler, (slice) => this.#emit(slice, subscriber))
       return (from === undefined ? gate.before(start) : start).subscribe({
@@ -324,7 +328,10 @@ export class KeyCalls implements StoreView {
     )
   }
 
-  /** Decodes page by page, so that a long listing does not block the event loop. */
+  /**
+   * Lists entries, decoding one page at a time so that a long listing does not block the event
+   * loop.
+   */
   #list(query: ListQuery, mode: ReadMode, limit: number = Infinity): Observable<Listing> {
     const { access, rejected } = this.#setup
     const firstPage = access.read(query, mode)

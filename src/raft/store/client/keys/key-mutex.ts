@@ -1,18 +1,23 @@
-/** Runs the updates of one key one after another, so that those of one handle do not conflict. */
+/**
+ * Serializes the updates of each key, so that updates from the same store handle do not conflict.
+ */
 import { Observable, type SchedulerLike, asapScheduler, tap } from 'rxjs'
 import { contextForOneRun } from '../../../../common/runtime/subscriber-context.ts'
 
-/** A read and a commit take far less. A longer update has met an outage, and not a busy key. */
+/**
+ * Cap on how much of one update's duration counts as contention. A read and a commit take far less,
+ * so a longer update indicates an outage.
+ */
 export const KEY_UPDATE_MS_MAX = 1_000
 
 interface Queue {
-  /** The first is running, or about to. */
+  /** The start callbacks of the queued updates. The first update is running, or about to run. */
   readonly starts: Set<() => void>
-  /** The total time of the updates that have succeeded. */
+  /** The total duration of the successful updates. */
   busyMs: number
 }
 
-/** A mutex for each key of one store handle. Waiters get it in the order of their arrival. */
+/** A FIFO mutex for each key of one store handle. */
 export class KeyMutex {
   readonly #queues = new Map<string, Queue>()
   readonly #scheduler: SchedulerLike
@@ -22,10 +27,9 @@ export class KeyMutex {
   }
 
   /**
-   * Subscribes to `work` once the earlier work on this key has ended. Work succeeds by emitting.
-   *
-   * @param onWaited called when `work` gets the mutex, with the time that it has spent behind work
-   *   that succeeded
+   * Subscribes to `work` once the earlier work on this key has ended.
+   * @param onWaited called when `work` acquires the mutex, with the time spent behind successful
+   *   work, which is work that emitted a value
    */
   runExclusive<T>(
     key: string,

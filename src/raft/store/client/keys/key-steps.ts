@@ -1,4 +1,4 @@
-/** The steps that the calls on keys share: sending a write, and decoding what was read. */
+/** Steps shared by the key-value calls: sending a write, and decoding an entry. */
 import { type Observable, noop } from 'rxjs'
 import { remember } from '../../../../common/base/remember.ts'
 import { type Sink, emitTo } from '../../../../common/handlers/sink.ts'
@@ -23,17 +23,21 @@ import type { KeyMutex } from './key-mutex.ts'
 import { describeLoss, differencesOf } from './schema-losses.ts'
 import { type TimedWrite, type WriteSetup, ofValue, writeCommand } from './write-command.ts'
 
-/** How many prefixes to remember as warned. Applications can generate any number of them. */
+/**
+ * Maximum number of view prefixes remembered in `lossyViews`. Applications can generate any number.
+ */
 const LOSSY_VIEWS_MAX = 256
 
-/** What a store shares with its views, and what is a view's own. */
+/** The dependencies and settings of a store or view. A view shares most of them with its store. */
 export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
   readonly access: StoreAccess
   readonly feed: ChangeFeed
   readonly gate: WriteGate
   readonly mutex: KeyMutex
   readonly expiring: ExpiringWrites
-  /** The prefixes of the views whose schema has caused a warning of `update`. */
+  /**
+   * The prefixes of the views that have already warned that their schema loses data in an update.
+   */
   readonly lossyViews: Map<string, true>
   readonly busyKeys: BusyKeyWarnings
   readonly guard: LateGuard
@@ -44,7 +48,7 @@ export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
   readonly rejected?: Sink<RejectedEntry> | undefined
 }
 
-/** Returns a write without a span, because it may be one step of a call. */
+/** Builds a write without a tracing span, because the write may be only one step of a call. */
 export function writeStep(
   setup: KeySetup,
   call: string,
@@ -60,7 +64,7 @@ export function writeStep(
   return mapInSubscriberContext(written, outcomeOf, meterOf(call), guard)
 }
 
-/** Proposes a write that does not expire, in the order of the handle's writes. */
+/** Proposes a write without `ttlMs`, in order with the handle's other writes. */
 export function proposeInOrder(
   setup: KeySetup,
   command: StoreCommand,
@@ -69,7 +73,9 @@ export function proposeInOrder(
   return gate.pass(access.propose(command), maxPending, () => expiring.onWrite(command))
 }
 
-/** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
+/**
+ * Decodes a record. Returns undefined if it is missing, is a deletion, or is sent to `rejected`.
+ */
 export function decodedEntry(
   setup: KeySetup,
   record: StoreRecord | undefined,
@@ -84,7 +90,7 @@ export function decodedEntry(
   const issues = decoded.issues.map(ofValue)
   setup.onInvalid()
   if (rejected === undefined) {
-    // A value without a revision is the result of an earlier call in the same transaction.
+    // Revision 0 marks the unstored result of an earlier `updateOnce` call in the same transaction.
     const origin = record.revision > 0 ? `at revision ${record.revision}` : 'from the previous call'
     const stored = `the value of "${record.key}" ${origin}`
     const what = `${stored} does not match the schema`
@@ -94,7 +100,10 @@ export function decodedEntry(
   return undefined
 }
 
-/** Returns a check that warns if a new value lacks what the schema has taken from the old one. */
+/**
+ * Returns a function that checks an update's new value, and warns if it lacks data that the schema
+ * dropped or changed when decoding the old value.
+ */
 export function watchSchema(
   setup: KeySetup,
   call: string,

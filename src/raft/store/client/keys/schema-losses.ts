@@ -1,16 +1,21 @@
-/** Finds what a schema has dropped from a stored value or changed in it, and `update` writes back. */
+/**
+ * Detects when `update` writes back a value from which the schema has dropped or changed a part.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { isBytes, isMap, isPlainObject } from '../../../../common/base/built-ins.ts'
 
 const ABSENT = Symbol('absent')
 
-/** A part of a stored value that its schema has decoded to something else. */
+/** A part of a stored value that the schema dropped or changed while decoding. */
 export interface Difference {
   readonly path: readonly unknown[]
   readonly decoded: unknown
 }
 
-/** Compares before `change` runs, which may modify the decoded value. Added parts do not count. */
+/**
+ * Lists the parts that decoding dropped or changed, and ignores added parts. Call it before
+ * `change`, which may mutate the decoded value.
+ */
 export function differencesOf(storedValue: unknown, decodedValue: unknown): Difference[] {
   const differences: Difference[] = []
   const path: unknown[] = []
@@ -32,8 +37,8 @@ export function differencesOf(storedValue: unknown, decodedValue: unknown): Diff
 }
 
 /**
- * Describes the first difference that the new value still has. A codec's are gone once the value is
- * encoded again, and so is one in a part that `change` has replaced.
+ * Describes the first difference that remains in the value being written. A difference is gone if a
+ * codec has encoded that part again, or if `change` has replaced it.
  */
 export function describeLoss(
   differences: readonly Difference[],
@@ -63,7 +68,7 @@ function partOf(value: unknown, key: unknown): unknown {
   return isThere ? (value as Record<string, unknown>)[key as string] : ABSENT
 }
 
-/** A Buffer is stored as the same bytes. */
+/** Compares deeply, but treats a Buffer and a Uint8Array with the same bytes as equal. */
 function isSame(a: unknown, b: unknown): boolean {
   return isBytes(a) && isBytes(b) ? Buffer.compare(a, b) === 0 : isDeepStrictEqual(a, b)
 }

@@ -1,4 +1,4 @@
-/** Checks the arguments of a write, and turns them into a command. */
+/** Validates the arguments of a write, and turns them into a command. */
 import {
   AN_OBJECT,
   A_STRING,
@@ -24,15 +24,18 @@ import { isObject } from '../../../../common/base/fields.ts'
 import { messageOf } from '../../../../common/base/thrown-text.ts'
 import { messagePack } from '../../../../common/codec/message-pack.ts'
 
-/** The longest key, in bytes of UTF-8. */
+/** Maximum length of a key, in UTF-8 bytes. */
 export const KEY_BYTES_MAX = 1_024
 const IGNORED_MAX = 50
-/** The most conditions and writes in one transaction. */
+/** Maximum total number of conditions and writes per transaction. */
 export const WRITES_MAX = 100
-/** With more keys and values than this, a command may be too complex in its decoded form. */
+/**
+ * Up to this number of keys and values, a decoded command stays within the default
+ * `maxMessageValues`.
+ */
 const SURELY_SIMPLE = 64_000
 const A_REVISION = integerFrom({ min: 0 })
-/** Accepts the time after which a key expires. */
+/** The validation rule for a key's `ttlMs`. */
 export const A_TTL = numberFrom({ min: 1, max: Number.MAX_SAFE_INTEGER })
 const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
 const A_LEASE: Rule = {
@@ -40,7 +43,7 @@ const A_LEASE: Rule = {
   expected: 'a value emitted by lease() or lock()',
 }
 
-/** Names that ask for a different write, with what to use instead. */
+/** Patterns of unsupported option names that would change a write's meaning, each with advice. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [
     /^(ttl|expir|lease|maxAge|ephemeral|[ep]x$)/i,
@@ -52,7 +55,7 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   ],
   [/^(otherwise|or$|orElse|failure)/i, 'in transact, this branch is named "else"'],
 ]
-/** The same for every call but `deletePrefix`, which does what these names ask for. */
+/** `MISTAKES` plus the names that ask for a range of keys, for all calls except `deletePrefix`. */
 const KEY_MISTAKES: typeof MISTAKES = [
   ...MISTAKES,
   [/^(prefix|recurs|range)/i, 'a write affects only one key: see deletePrefix'],
@@ -63,21 +66,21 @@ const codec = messagePack()
 /** A write whose `ttlMs` has yet to be replaced by a lease. */
 export type TimedWrite = StoreWrite & { readonly ttlMs?: number }
 
-/** A transaction as its caller has asked for it. */
+/** A transaction whose writes may still have a `ttlMs` instead of a lease. */
 export interface WriteCommand extends Extract<StoreCommand, { readonly type: 'transact' }> {
   readonly then: readonly TimedWrite[]
   readonly else: readonly TimedWrite[]
 }
 
-/** What a command is built with. */
+/** The settings needed to build a command. */
 export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
-  /** Goes in front of every key. */
+  /** Prepended to every key. */
   readonly prefix: string
   readonly onIgnored: (call: string, option: string) => void
 }
 
 /**
- * Returns the command of a transaction, with a copy of its values.
+ * Builds the command for a transaction, and copies its values.
  *
  * @param version the group's store version, as far as it is known
  * @throws ClusterError `INVALID_ARGUMENT`
@@ -132,14 +135,15 @@ export function writeCommand(
     then: then.map(writeOf),
     else: otherwise.map(writeOf),
   } as const
-  // The limits of the decoded form apply at every version, so that older clients can read it all.
+  // Send a very complex command in decoded form even from version 2 on. The limits of that form
+  // then apply, so that older clients can read every value.
   if (version >= 2 && values <= SURELY_SIMPLE) return command
   return { ...command, then: command.then.map(decoded), else: command.else.map(decoded) }
 }
 
 /**
- * Refuses unknown options that look as if they should change the write. Others only draw a
- * warning, because working programs hand in objects with more fields.
+ * Throws for an unknown option that seems meant to change the write. Other unknown options only
+ * cause a warning, because correct programs pass objects with extra fields.
  */
 export function checkWriteOptions(
   { onIgnored }: WriteSetup,
@@ -152,9 +156,9 @@ export function checkWriteOptions(
   const fields = options as Readonly<Record<string, unknown>>
   for (const name in fields) {
     if (known.includes(name) || fields[name] === undefined) continue
-    // A condition may be spread from an entry.
+    // Allow `revision`, because a condition may be built by spreading an entry.
     if (name === 'revision' && known.includes('ifRevision')) continue
-    // Fields such as `atMs` are close to `ttlMs`, and only draw a warning.
+    // Never suggest `ttlMs`, because harmless fields such as `atMs` resemble it.
     const missing = known.filter((one) => !(one in fields) && one !== 'ttlMs')
     const closest = name === 'id' ? undefined : closestName(name, missing)
     const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
@@ -167,7 +171,7 @@ export function checkWriteOptions(
   }
 }
 
-/** Checks the options of `update`, and returns its `ttlMs`. As a callback of `map`, it gets none. */
+/** Validates the options of `update`, and returns `ttlMs`. Ignores the index that `map` passes. */
 export function updateTtlOf(setup: WriteSetup, options: unknown): number | undefined {
   if (!isObject(options)) return undefined
   checkWriteOptions(setup, 'update', 'options', options, ['ttlMs'])
@@ -176,9 +180,9 @@ export function updateTtlOf(setup: WriteSetup, options: unknown): number | undef
   return ttlMs as number | undefined
 }
 
-/** Returns the `onIgnored` of one store handle. */
+/** Returns an `onIgnored` callback that warns once per unknown option. */
 export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['onIgnored'] {
-  // The fields of locks, entries and changes are no mistake.
+  // Do not warn about the fields of locks, entries and changes, which callers often pass along.
   const seen = new Set(['type', 'token', 'key', 'value', 'created', 'bytes'])
   return (call, option) => {
     if (seen.has(option) || seen.size >= IGNORED_MAX) return
@@ -187,7 +191,7 @@ export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['
   }
 }
 
-/** Returns a key with the prefix of its view. @throws ClusterError `INVALID_ARGUMENT` */
+/** Validates a key, and prepends the view's prefix. @throws ClusterError `INVALID_ARGUMENT` */
 export function fullKey(call: string, prefix: string, key: string): string {
   const full = fullPrefix(call, prefix, key, 'key')
   const bytes = Buffer.byteLength(full)
@@ -195,7 +199,7 @@ export function fullKey(call: string, prefix: string, key: string): string {
   throw invalidArgument(call, [`key: expected 1 to ${KEY_BYTES_MAX} bytes, got ${bytes}`])
 }
 
-/** Like `fullKey`, for a text of any length. */
+/** Like `fullKey`, but without the length check. */
 export function fullPrefix(call: string, prefix: string, key: string, name = 'prefix'): string {
   checkArgument(call, name, key, A_STRING)
   const full = prefix + key
@@ -203,7 +207,7 @@ export function fullPrefix(call: string, prefix: string, key: string, name = 'pr
   throw invalidArgument(call, [`${name}: must not start with \\0`])
 }
 
-/** The encoder and the schemas call the value a message. */
+/** Replaces the `msg` that starts an issue from the encoder or a schema with `value`. */
 export function ofValue(issue: string): string {
   return issue.replace(/^msg/, 'value')
 }
@@ -227,7 +231,8 @@ export function encodeWritten(
   }
   let encoded: ReturnType<typeof codec.encode>
   try {
-    // As deeply nested as in a decoded command. Each array takes one byte.
+    // Wrap the value in three arrays, to check it at the depth that it has in a command. Each array
+    // adds one byte, which is cut off below.
     encoded = codec.encode([[[value]]], 0)
   } catch (error) {
     const problem = messageOf(error)

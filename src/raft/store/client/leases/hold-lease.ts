@@ -1,11 +1,10 @@
 /**
  * Keeps a lease alive until it is released.
  *
- *     ask ── answer ──────────── renew ── answer ─────────── …
- *     └─ ttlMs, less a tenth: clocks differ ─┘ lost, unless a later ask was answered
- *
- * The holder counts from the moment it asked, because it cannot know when the log had the command.
- * So it gives up before another subscriber can have the lease.
+ * The holder treats the lease as lost after 90% of `ttlMs`, unless a renewal was confirmed in time.
+ * The 10% margin allows for clock drift. The time counts from when the grant or renewal was
+ * requested, because the holder cannot know when it was committed. The holder therefore gives up
+ * before anyone else can take over.
  */
 import type { LeaseId, StoreCommand, StoreResult } from '../../state/store-command.ts'
 import { type Observable, Subscription, type Unsubscribable, defer } from 'rxjs'
@@ -16,13 +15,16 @@ import type { LeaseTimers } from './lease-timers.ts'
 import { retryAfter } from '../shared/store-access.ts'
 import { invalidArgument } from '../../../../common/model/check-arguments.ts'
 
-/** Asks for renewal three times before the lease ends. */
+/** Number of renewals per `ttlMs`. */
 const ASKS = 3
-/** The share of its time that a holder relies on: its clock may be slower than that of a leader. */
+/**
+ * The fraction of `ttlMs` that a holder relies on, because its clock may be slower than the
+ * leader's.
+ */
 const SAFE_SHARE = 0.9
 /**
- * How many turns of the event loop must fit into the time of a lease. A renewal may take 45% of that
- * time, and needs up to 15 turns among busy members.
+ * How many event loop turns must fit into a lease's `ttlMs`. A renewal may take 45% of `ttlMs`, and
+ * needs up to 15 turns if the members are busy.
  */
 export const TURNS_PER_LEASE = 33
 
@@ -35,25 +37,27 @@ export interface LeaseSetup {
   readonly thread?: Pick<ThreadShare, 'limitTurns'> | undefined
   readonly begin: Grant
   readonly onGranted: (lease: LeaseId) => void
-  /** The lease was refused, or is about to expire. */
+  /** Called if the lease is refused, or is lost or about to expire. */
   readonly onError: (error: unknown) => void
-  /** The group has confirmed the release, or with an error, the lease is left to expire. */
+  /**
+   * Called when the group has confirmed the release. With an error, the lease is left to expire.
+   */
   readonly onReleased: (error?: unknown) => void
 }
 
-/** Creates the error of a holder whose lease has ended. */
+/** Creates the error for a lost lease or lock. */
 export function lostError(what: 'lease' | 'lock'): ClusterError {
   const code = what === 'lock' ? 'LOCK_LOST' : 'LEASE_LOST'
   const reason = 'it was not renewed in time, or it no longer exists'
   return new ClusterError(code, `the ${what} was lost: ${reason}. Subscribe again to get a new one`)
 }
 
-/** A command that grants or renews the lease. */
+/** A request to grant or renew the lease. */
 interface Ask {
   readonly atMs: number
-  /** Whether the lease may have ended before the answer was there. */
+  /** Whether `timer` has fired, so that an answer is too late to rely on. */
   isLate: boolean
-  /** Fires when the holder may no longer rely on this ask. */
+  /** Fires when the time gained by this request has run out. */
   readonly timer: Unsubscribable
 }
 
@@ -61,15 +65,15 @@ interface Ask {
 export class LeaseHolder {
   readonly #setup: LeaseSetup
   readonly #what: 'lease' | 'lock'
-  /** Timers and unanswered renewals. */
+  /** Holds the timers and pending renewals. Closed once the lease is released or abandoned. */
   readonly #upkeep = new Subscription(() => this.#stopTimers())
   #lease: LeaseId | 'asked' | 'refused' = 'asked'
-  /** The latest ask that was answered in time: the lease is held as long as it says. */
+  /** The latest request that was answered in time. It determines how long the lease is held. */
   #latest: Ask | undefined
-  /** The ask after that one, until it is answered in time. */
+  /** The request that follows `#latest`, until it is answered in time. */
   #pending: Ask | undefined
   #nextRenewal: Unsubscribable | undefined
-  /** How long the group has taken for the latest ask that it answered in time. */
+  /** The round-trip time of the latest request that was answered in time. */
   roundTripMs = 0
 
   constructor(setup: LeaseSetup) {
@@ -86,7 +90,8 @@ export class LeaseHolder {
       if (this.#upkeep.closed) onReleased()
       else onError(error)
     }
-    // The proposal outlives a release, so that what it grants is revoked. It ends with the access.
+    // Stay subscribed even after `release`, so that a late grant is revoked. The subscription ends
+    // when the store closes.
     propose(begin).subscribe({
       next: ({ result }) => {
         if (typeof result !== 'number') {
@@ -103,7 +108,7 @@ export class LeaseHolder {
     })
   }
 
-  /** Returns whether the lease still lasts by the clock, and reports its loss if not. */
+  /** Returns whether the lease is still valid by the local clock, and reports its loss if not. */
   checkHeld(): boolean {
     if (this.#latest !== undefined && !this.#hasRunOut(this.#latest)) return true
     this.#setup.onError(lostError(this.#what))
@@ -170,18 +175,25 @@ export class LeaseHolder {
     this.#latest = ask
     this.roundTripMs = timers.now() - ask.atMs
     this.#pending = undefined
-    // The wait counts from the ask, as the lease does, so that a slow answer does not use it twice.
+    // Time the next renewal from the request, like the lease itself, so that a slow answer does not
+    // delay it.
     this.#nextRenewal = timers.renewAt(ask.atMs + begin.ttlMs / ASKS, () => this.#renew(lease))
     if (isFirst) onGranted(lease)
   }
 
-  /** After a stall, a message may be handled before the timer that ends the lease. */
+  /**
+   * Checks expiry by the clock, because after a stall a message may be handled before the expiry
+   * timer.
+   */
   #hasRunOut({ atMs }: Ask): boolean {
     const { timers, begin } = this.#setup
     return timers.now() - atMs >= begin.ttlMs * SAFE_SHARE
   }
 
-  /** A grant that was slow, as during an election, leaves too little time to start work. */
+  /**
+   * Returns whether a grant took so long, as during an election, that it must be renewed before
+   * work starts.
+   */
   #isSlow({ atMs }: Ask): boolean {
     const { timers, begin } = this.#setup
     return timers.now() - atMs > begin.ttlMs / ASKS
@@ -192,7 +204,7 @@ export class LeaseHolder {
     this.#repeatable(command).subscribe({ complete: onReleased, error: onReleased })
   }
 
-  /** Proposes a command that may safely take effect twice. */
+  /** Proposes an idempotent command, and retries if its outcome is unknown. */
   #repeatable(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
     return defer(() => this.#setup.propose(command)).pipe(retryAfter('PROPOSAL_UNKNOWN'))
   }

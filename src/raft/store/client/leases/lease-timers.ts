@@ -1,17 +1,20 @@
 /**
  * The timers of one store handle's leases.
  *
- * The commands of one task go to the leader in one request. A renewal with a timer of its own would
- * be a task, and so a request, of its own: a few thousand per second swamp client and members alike.
- * Renewals that are due at about the same time therefore share a timer. It fires when the first of
- * them is due, so no renewal waits for its batch, whatever its `ttlMs`.
+ * Commands from the same task go to the leader in one request. With a timer each, every renewal
+ * would be a separate request, and a few thousand per second overload both the client and the
+ * members. Renewals that are due at about the same time therefore share a timer. It fires when the
+ * earliest is due, so batching never delays a renewal.
  */
 import { type SchedulerLike, type Unsubscribable, asyncScheduler } from 'rxjs'
 import { Deadlines } from '../../../../common/runtime/deadlines.ts'
 import { defaultScheduler } from '../../../../common/runtime/system.ts'
 import { scheduleAfter } from '../../../../common/ports/long-timer.ts'
 
-/** How early a renewal may be: 1% of a job's `ttlMs`, for at most 20 requests per second. */
+/**
+ * How early a renewal may be sent to join a batch. This is 1% of a job's default `ttlMs`, and gives
+ * at most 20 requests per second.
+ */
 const SLOT_MS = 50
 
 interface Batch {
@@ -20,11 +23,11 @@ interface Batch {
   readonly timer: Unsubscribable
 }
 
-/** Times the renewals and the ends of leases. */
+/** Schedules the renewals and expiries of leases. */
 export class LeaseTimers {
   readonly #scheduler: SchedulerLike
   readonly #deadlines = new Deadlines()
-  /** The batch that later renewals of each slot of time join. */
+  /** The batch that new renewals join, keyed by time slot. */
   readonly #batches = new Map<number, Batch>()
 
   constructor(scheduler: SchedulerLike) {
@@ -32,16 +35,15 @@ export class LeaseTimers {
   }
 
   now(): number {
-    // `asyncScheduler` reads the wall clock, a step of which would end a healthy lease.
+    // Avoid `asyncScheduler`'s wall clock, because a clock jump would end a healthy lease.
     return (this.#scheduler === asyncScheduler ? defaultScheduler : this.#scheduler).now()
   }
 
-  /** Runs work after a delay that begins now. */
   after(delayMs: number, work: () => void): Unsubscribable {
     return this.#deadlines.after(this.#scheduler, delayMs, work)
   }
 
-  /** Runs a renewal at a time, or a little earlier together with others. */
+  /** Runs `renew` at `atMs`, or slightly earlier in a batch with other renewals. */
   renewAt(atMs: number, renew: () => void): Unsubscribable {
     const nowMs = this.now()
     const dueMs = Math.max(atMs, nowMs)

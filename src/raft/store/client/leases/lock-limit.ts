@@ -1,4 +1,6 @@
-/** Ends the wait for a lock after `waitMs`, unless the group says that the waiter has got it. */
+/**
+ * Ends the wait for a lock after `waitMs`, unless a read shows that the waiter already holds it.
+ */
 import {
   EMPTY,
   type Observable,
@@ -16,29 +18,31 @@ import { decodeValue } from '../../state/stored-value.ts'
 import type { StoreAccess } from '../shared/store-access.ts'
 import { delayOf } from '../../../../common/ports/long-timer.ts'
 
-/** How long the group may take to answer after the limit: several round trips between continents. */
+/** How long the group may take to answer after `waitMs`: several round trips between continents. */
 const GRACE_MS = 1_000
-/** A try has no time of its own, and gets the default timeout of a request. */
+/**
+ * The timeout for `waitMs: 0`, which only tries the lock. It equals the default request timeout.
+ */
 const TRY_MS = 5_000
 
 /** One subscriber's wait for a lock. */
 export interface LockWait {
   readonly name: string
   readonly waitMs: number
-  /** Emits the lease with which it has queued, also to later subscribers. */
+  /** Emits the waiter's lease once it is in the lock's queue. Replays it to late subscribers. */
   readonly queued: Observable<LeaseId>
-  /** Completes when the group has the releases that this store handle has begun. */
+  /** Completes when the group has confirmed the releases that this store handle has begun. */
   readonly released: Observable<never>
 }
 
-/** Errors when the wait has to end. Unsubscribe once the lock is held. */
+/** Errors when the wait times out. Unsubscribe once the lock is held. */
 export function lockLimit(
   { name, waitMs, queued, released }: LockWait,
   access: StoreAccess,
   scheduler: SchedulerLike,
 ): Observable<never> {
   const lock = `the lock ${JSON.stringify(name)}`
-  // The waiter's own watch may lag, and would call a free lock busy.
+  // Use a linearizable read, because the waiter's watch may lag and report a free lock as busy.
   const holder = concat(released, access.read({ type: 'get', key: lockKey(name) }, 'linearizable'))
   const check = (lease: LeaseId): Observable<never> =>
     holder.pipe(

@@ -1,4 +1,4 @@
-/** Tells waiting leases when they get their lock. All waiters for one name share one watch. */
+/** Notifies waiting leases when they acquire their lock. All waiters for one lock share a watch. */
 import type { LeaseId, Revision } from '../../state/store-command.ts'
 import { Observable, type Subscriber, Subscription, defer, startWith, switchMap } from 'rxjs'
 import { type StoreAccess, retryAfter } from '../shared/store-access.ts'
@@ -9,7 +9,10 @@ import { lockKey } from '../../state/store-record.ts'
 interface Lock {
   readonly waiters: Map<LeaseId, Subscriber<Revision>>
   readonly watch: Subscription
-  /** The watch may see a lease get the lock before its grant is answered. */
+  /**
+   * The latest holder seen. It is kept because the watch may see a lease acquire the lock before
+   * that lease's grant is answered.
+   */
   holder?: { readonly lease: LeaseId; readonly token: Revision }
 }
 
@@ -24,7 +27,7 @@ export class LockWaiters {
     this.#feed = new ChangeFeed(access)
   }
 
-  /** Emits the token once the lease holds the lock, and completes. */
+  /** Emits the fencing token once the lease holds the lock, and completes. */
   tokenOf(name: string, lease: LeaseId): Observable<Revision> {
     return new Observable((subscriber) => {
       const known = this.#locks.get(name)
@@ -44,7 +47,8 @@ export class LockWaiters {
 
   #watch(key: string, lock: Lock): void {
     let attempts = 0
-    // The watch may have ended because the local state is being repaired.
+    // Retry with a linearizable read, because the watch may have failed while the local state is
+    // being repaired.
     const read = defer(() =>
       this.#access.read({ type: 'get', key }, attempts++ === 0 ? 'local' : 'linearizable'),
     )

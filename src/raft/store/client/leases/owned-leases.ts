@@ -43,44 +43,64 @@ import { ErrorReports } from '../../../../common/ports/facilities/error-reports.
 import { type StoreCallMessage, beginStoreCall } from '../../../../common/runtime/store-calls.ts'
 import { lockLimit } from './lock-limit.ts'
 
-/** How long closing waits for the group to confirm releases: enough for one election. */
+/** How long a close waits for the group to confirm releases: enough for one election. */
 const RELEASE_MS = 2_500
-/** The share of `closeTimeoutMs` that is kept for releases: 500 ms by default, several round trips. */
+/**
+ * The fraction of `closeTimeoutMs` reserved for releases: 500 ms by default, or several round
+ * trips.
+ */
 const RELEASE_SHARE = 0.1
-/** The share of it after which work that holds a close up is taken to wait for an aborted `withLock`. */
+/**
+ * How long after an abort, as a fraction of `closeTimeoutMs`, a `withLock` fails early if older
+ * work still blocks the close. That work is assumed to await the `withLock`.
+ */
 const AWAITED_SHARE = 0.1
-/** From this share on, newer work is taken to wait for one too: it may await an older promise. */
+/**
+ * After this fraction of `closeTimeoutMs`, an aborted `withLock` fails early even if the work that
+ * blocks the close is newer. Such work may await an older promise.
+ */
 const LAST_CALL_SHARE = 0.8
-/** Replaces `AWAITED_SHARE` from then on, so that a job can still skip several locks in turn. */
+/**
+ * Replaces `AWAITED_SHARE` after `LAST_CALL_SHARE`, so that a job that awaits several locks in a
+ * row can still finish.
+ */
 const LAST_AWAITED_SHARE = 0.01
 const IF_ABANDONED =
   `so its lock is left to expire: ${STOP_ADVICE}, even while its calls wait for a group ` +
   'without a leader'
 
-/** A `lock` is held by a subscriber that runs its own work, which only an error can stop. */
+/**
+ * The call that owns a lease. With `lock`, the subscriber runs its own work, which only an error
+ * can stop.
+ */
 type Kind = 'lease' | 'lock' | 'withLock' | 'singleton'
 
-/** One lease with what depends on it. */
+/** One lease, and the work that depends on it. */
 interface OwnedLease {
   readonly kind: Kind
   readonly holder: LeaseHolder
   /** The wait for a lock, and the job. */
   readonly work: Subscription
   readonly fail: (error: unknown) => void
-  /** Completes once its lease is released, or left to expire. */
+  /** Completes once the lease is released, or left to expire. */
   readonly released: Subject<never>
-  /** Only a handler or a job whose `order` is at most this one can have subscribed to it. */
+  /**
+   * The sequence number of the latest handler or job at the time of subscription. Only a call with
+   * at most this number can be the subscriber.
+   */
   readonly callOrder: number
-  /** For a lock: whether the lease has its place in the queue, and whether it has the lock. */
+  /** Whether the lease has been granted, and so is in the lock's queue. Only set for locks. */
   hasLease: boolean
   hasLock: boolean
-  /** Whether its job has begun, and has not settled. */
+  /** Whether the job has started and not yet settled. */
   isRunning: boolean
-  /** Set once the close has aborted its job, ended its wait, or refused it. */
+  /**
+   * Set once the close has aborted the job, cancelled the wait for the lock, or refused the call.
+   */
   interruption?: { readonly error: ClusterError; isOverdue: boolean }
-  /** Ends the span of its wait, if it is traced. */
+  /** Ends the tracing span of the wait, if there is one. */
   readonly endWait: StoreCallMessage['end']
-  /** Ends the monitoring of a singleton. */
+  /** Removes a singleton from the node's list of monitored jobs. */
   unlist?: (() => void) | undefined
 }
 
@@ -89,7 +109,7 @@ interface OwnedLeaseHooks {
   readonly onStopped?: () => void
 }
 
-/** What the limit of `waitMs` learns of the wait for a lock. */
+/** The hooks through which the `waitMs` timeout follows the wait for a lock. */
 interface LimitedWait extends Pick<OwnedLeaseHooks, 'onBegun'> {
   readonly queued: Subject<LeaseId>
   readonly waited: Subject<void>
@@ -104,10 +124,11 @@ export interface OwnedLeasesSetup {
 }
 
 /**
- * Everything that one store handle holds. During a close, less and less may begin:
+ * All leases, locks and jobs of one store handle. A close refuses new calls in stages:
  *
- *     open ── stopping ──────────────── late-jobs ───────── releases ──►
- *     all     no singleton              no withLock either   nothing
+ * 1. `singleton`, as soon as the close begins;
+ * 2. `withLock`, from the `late-jobs` stage on;
+ * 3. `lease` and `lock`, from the `releases` stage on.
  */
 export class OwnedLeases {
   readonly #access: StoreAccess
@@ -122,8 +143,8 @@ export class OwnedLeases {
   readonly #subscribed = new Set<OwnedLease>()
   readonly #unreleased = new Set<OwnedLease>()
   /**
-   * Makes the check of `waitMs` wait for the releases that have begun before it. A job's caller may go
-   * on before the release is confirmed, and would otherwise find its own lock busy.
+   * Delays the `waitMs` check until earlier releases are confirmed. A job's caller may continue
+   * before its release is confirmed, and would otherwise find its own lock busy.
    */
   readonly #releases = new WriteGate()
   /** Emits when `#unreleased` shrinks. */
@@ -131,9 +152,12 @@ export class OwnedLeases {
   /** The timers of a close. */
   readonly #deadlines = new Subscription()
   #phase: 'open' | 'stopping' | 'jobs-ended' | 'released' = 'open'
-  /** Whether the store closes while its node stays open. Subscribers are then told early. */
+  /**
+   * Whether the store is closing while its node stays open. Subscribers then get their error
+   * earlier.
+   */
   #closesByItself = false
-  /** Whether it has held anything during the close. */
+  /** Whether any lease was held during the close. */
   #hadLeases = false
   /** Whether the close has passed `LAST_CALL_SHARE`. */
   #isLastCall = false
@@ -175,7 +199,7 @@ export class OwnedLeases {
     })
   }
 
-  /** Runs a job under a lock, and ends with it. */
+  /** Runs a job under a lock. The result ends when the job does. */
   job<T>(
     name: string,
     ttlMs: number,
@@ -185,7 +209,8 @@ export class OwnedLeases {
   ): Observable<T> {
     const kind = isSingleton ? 'singleton' : 'withLock'
     return this.#lock(kind, { type: 'lock', name, ttlMs }, waitMs, (lock, owned, observer) => {
-      // The names of locks are often made from data.
+      // Count `withLock` jobs under one label, because their lock names are often generated from
+      // data.
       const countEnd = this.#tallies?.startJob(isSingleton ? name : 'withLock')
       owned.isRunning = true
       const job = {
@@ -223,13 +248,17 @@ export class OwnedLeases {
     this.#deadlines.unsubscribe()
     const services = servicesOf(this.#mailbox)
     for (const { kind, fail } of [...this.#subscribed]) {
-      // An awaited `withLock` would end a member's process before `close` has resolved.
+      // Delay a `withLock` error until the node's `close` has resolved, or an `await` of it could
+      // end the process first.
       if (kind === 'withLock' && services !== undefined) services.afterReleases(() => fail(error))
       else fail(error)
     }
   }
 
-  /** The store closes, and not its node: no job is spared for a handler. */
+  /**
+   * Called when the store closes while its node stays open. Aborts all jobs, even those that a
+   * draining handler may have started.
+   */
   closeByItself(): void {
     if (this.#closesByItself) return
     this.#closesByItself = true
@@ -238,9 +267,10 @@ export class OwnedLeases {
   }
 
   /**
-   * A `withLock` may belong to a draining handler if that handler has begun before it. Such a job
-   * goes on until the handlers have ended, and one that begins during the close until the earlier
-   * jobs have too. Neither takes more than half of the time, so that it can still stop in order.
+   * Starts the close. A `withLock` that began after a draining handler may belong to that handler,
+   * so it runs until the handlers have ended. A `withLock` that begins during the close runs until
+   * the earlier jobs have ended too. Both are aborted after half of the timeout at the latest,
+   * which leaves them time to stop cleanly.
    */
   #onStopping(): void {
     this.#phase = 'stopping'
@@ -258,7 +288,8 @@ export class OwnedLeases {
       this.#isLastCall = true
       for (const owned of [...this.#subscribed]) this.#failIfDue(owned)
     })
-    // Work that outlasts the close must not strand the leases of others.
+    // Start the releases in time, so that work that outlasts the close does not leave other leases
+    // unreleased.
     this.#after(1 - RELEASE_SHARE, () => this.#beginReleases())
     work.add({ stage: 'jobs', finish: doing(() => this.#interruptJobs((one) => earlier.has(one))) })
     work.add({ stage: 'late-jobs', finish: doing(endJobs) })
@@ -270,7 +301,7 @@ export class OwnedLeases {
     })
   }
 
-  /** Runs `work` after a share of `closeTimeoutMs`, unless the releases have begun by then. */
+  /** Runs `work` after a fraction of `closeTimeoutMs`, unless the releases have begun by then. */
   #after(share: number, work: () => void): void {
     const ms = Math.floor(this.#work.limit.timeoutMs * share)
     this.#deadlines.add(timer(ms, this.#scheduler).subscribe(work))
@@ -299,9 +330,10 @@ export class OwnedLeases {
   }
 
   /**
-   * A subscriber with `takeUntil(node.closed)` expects no error before its node has closed, and an
-   * unhandled one would end the process in the middle of the close. So a `withLock` fails earlier
-   * only if work that may be waiting for it holds the close up.
+   * Delivers the error of an interrupted call, if it is due. While the node closes, errors normally
+   * wait until it has closed: a subscriber with `takeUntil(node.closed)` expects none earlier, and
+   * an unhandled error would end the process mid-close. A `withLock` fails earlier if work that may
+   * be awaiting it blocks the close.
    */
   #failIfDue(owned: OwnedLease): void {
     const { kind, interruption, isRunning, callOrder } = owned
@@ -316,8 +348,8 @@ export class OwnedLeases {
   }
 
   /**
-   * Releases what is left. While the node closes, subscribers are not told yet, so the members
-   * release a plain lock after the node has closed.
+   * Releases the remaining leases. While the node closes, subscribers have not been notified yet,
+   * so the members release a lock from `lock()` only after the node has closed.
    */
   #beginReleases(): void {
     if (this.#phase === 'released') return
@@ -353,8 +385,8 @@ export class OwnedLeases {
   }
 
   /**
-   * Ends a `withLock` once the group has its release, so that the next try on any node finds the
-   * lock free. A group that takes longer than the lock's own round trip is not waited for.
+   * Delays the end of a `withLock` until its release is confirmed, so that the next attempt on any
+   * node finds the lock free. Waits no longer than the lease's latest round-trip time.
    */
   #endAfterRelease<T>(owned: OwnedLease, observer: Observer<T>): Observer<T> {
     const afterRelease = (end: () => void): void => {
@@ -423,12 +455,12 @@ export class OwnedLeases {
       const context = currentContext()
       const fail = (error: unknown): void => {
         owned.endWait?.({ error })
-        // The job stops first: the subscriber may start another one.
+        // Stop the job first, because the subscriber's error handler may start another one.
         this.#stop(owned)
         context.runInAsyncScope(() => subscriber.error(error))
       }
-      // The pid lets `store locks` name the node. A singleton keeps its lock for good, which
-      // monitoring must not take for a stuck one.
+      // Tag the commands for monitoring. `store locks` shows the pid. `isSingleton` marks a lock
+      // that is held indefinitely, so that it is not reported as stuck.
       const signature = {
         pid: this.#mailbox.pid,
         ...(kind === 'singleton' && { isSingleton: true }),
@@ -478,7 +510,7 @@ export class OwnedLeases {
     return this.#phase !== 'released' && (kind !== 'withLock' || this.#phase !== 'jobs-ended')
   }
 
-  /** Counts a loss, and returns the error for the subscriber. */
+  /** Counts a lost lease or lock in the metrics, and returns the error for the subscriber. */
   #onLost(error: unknown, { hasLock }: OwnedLease, begin: Grant): unknown {
     if (!isClusterError(error, 'LOCK_LOST', 'LEASE_LOST')) return error
     this.#tallies?.add(hasLock ? 'lock-lost' : 'lease-lost', this.#access.group)
@@ -490,7 +522,8 @@ export class OwnedLeases {
 
   #propose(command: StoreCommand): ReturnType<StoreAccess['upkeep']> {
     const proposed = this.#access.upkeep(command)
-    // A revocation deletes keys, which earlier watches must see.
+    // Hold a revocation until earlier watches have started, because they must see the keys that it
+    // deletes.
     return command.type === 'revoke' ? this.#gate.pass(proposed) : proposed
   }
 
@@ -503,7 +536,7 @@ export class OwnedLeases {
   }
 
   #onReleased(owned: OwnedLease, error: unknown): void {
-    // The end of the store is reported elsewhere.
+    // Do not warn if the store has closed or failed, which is reported elsewhere.
     if (error !== undefined && this.#error === undefined && !isClusterError(error, 'CLOSED')) {
       this.#access.warn(`a lease could not be released, and is left to expire: ${messageOf(error)}`)
     }

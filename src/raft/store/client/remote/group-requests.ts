@@ -1,4 +1,7 @@
-/** Sends requests to the members of a group until one of them answers, and learns from replies. */
+/**
+ * Sends each request to the members of a group until one answers, and tracks the group's state from
+ * the replies.
+ */
 import { Deadlines } from '../../../../common/runtime/deadlines.ts'
 import { STALE_READS } from '../../../replication/state/stale-state.ts'
 import {
@@ -43,19 +46,24 @@ import { messageOf } from '../../../../common/base/thrown-text.ts'
 import { type Warn, warnerOf } from '../shared/store-access.ts'
 import { unmarked } from '../../../../common/runtime/awaited-calls.ts'
 
-/** After a round of all members without an answer. */
+/** The pause after all members have been tried without an answer. */
 export const PAUSE_MS = 200
 const PAGE_BYTES_MIN = 16 * 1024
-/** A reply counts for this many times as long as the client waits before it asks elsewhere. */
+/**
+ * A request's timeout, as a multiple of the delay after which the client also asks another member.
+ */
 const LATE_FACTOR = 8
 const WARN_MS = 5_000
-/** A close gives a new client this long to reach its group: several round trips between continents. */
+/**
+ * How long a close waits for a new client to reach its group: several round trips between
+ * continents.
+ */
 const FIRST_CONTACT_MS = 1_000
-/** An older member holds a request for changes this long. */
+/** How long a member of an older release holds a long poll for changes. */
 const PLAIN_CHANGES_MS = 5_000
-/** Codes of a member that cannot answer, where another one may. */
+/** Error codes that mean that this member cannot answer, but another member may. */
 const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'SNAPSHOT_FAILED'])
-/** Sending the same request again would not help. */
+/** Reasons for a failed send that a retry cannot fix. */
 const UNSENDABLE = new Set<unknown>(['too-large', 'too-complex', 'not-encodable'])
 const NOT_RESPONDING = 'is not responding (is it running a group with this name?)'
 const REPLICATION_STATE_TEXTS: Readonly<Record<string, string>> = {
@@ -65,7 +73,6 @@ const REPLICATION_STATE_TEXTS: Readonly<Record<string, string>> = {
   foreign: 'has a folder from a different group',
 }
 
-/** What a client of a group needs. */
 export interface GroupOptions {
   readonly group: string
   readonly members: readonly Pid[]
@@ -73,14 +80,14 @@ export interface GroupOptions {
   readonly random: Random
 }
 
-/** A member's reply. That of an older member has no `packed`. */
+/** A member's reply. `packed` is undefined if the member runs an older release. */
 export interface MemberReply {
   readonly pid: Pid
   readonly plain: StoreReply
   readonly packed: PackedReply | undefined
 }
 
-/** Learns what becomes of a request to one member. A reply may follow `late`. */
+/** Callbacks for one attempt at one member. `next` may still be called after `late`. */
 interface AttemptHandler {
   next(reply: MemberReply): void
   late?(): void
@@ -89,13 +96,13 @@ interface AttemptHandler {
 
 /** The requests of one client. */
 export class GroupRequests {
-  /** The lowest limits of this node and the members that have answered. */
+  /** The lowest message limits among this node and the members that have answered. */
   limits: MessageLimits
   version = 1
   readonly warn: Warn
-  /** Errors with the reason of the end. */
+  /** Errors with the reason when the client ends. */
   readonly ended = new Subject<never>()
-  /** Emits when a member that has served this client reports a repair since. */
+  /** Emits when a member that has served this client reports a new repair of its state. */
   readonly repaired = new Subject<void>()
   /** See `StoreAccess.outOfContact`. */
   readonly outOfContact: Observable<unknown>
@@ -106,23 +113,29 @@ export class GroupRequests {
   readonly #onMissed: () => void
   readonly #definition: ReturnType<typeof storeRequests>
   readonly #members: MemberList
-  /** Members whose latest reply was not packed. */
+  /** Members that run an older release, as shown by a latest reply that was not packed. */
   readonly #older = new Set<Pid>()
-  /** Members that have served this client from their snapshot, after a crash. */
+  /** Members that have served stale state after a crash. Each causes only one warning. */
   readonly #rewound = new Set<Pid>()
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
   readonly #hedgeDelay = new HedgeDelay()
   readonly #retries: RetryBudget
   readonly #deadlines = new Deadlines()
-  /** The write that each member has served last: its number among the attempts, and when. */
+  /** The attempt number and time of the latest write that each member has served. */
   readonly #servedWrites = new Map<Pid, { readonly number: number; readonly atMs: number }>()
   #attemptCount = 0
   #firstAskMs: number | undefined
   #founding: number | undefined
-  /** Follows the speed of the link, so that a page arrives well within the timeout. */
+  /**
+   * The page size to request. It adapts to the link's speed, so that a page arrives well within the
+   * timeout.
+   */
   #pageBytes = PAGE_BYTES_MAX / 4
-  /** The pending warning, and the other peers asked, since a member last served a request. */
+  /**
+   * Set while no member serves requests. Holds the timer of the warning, and the peers already
+   * probed.
+   */
   #outage:
     | { readonly sinceMs: number; readonly warning: Subscription; readonly probed: Set<Pid> }
     | undefined
@@ -148,7 +161,8 @@ export class GroupRequests {
       filter(() => !this.#members.mayHaveMajority(this.#outage?.sinceMs ?? Infinity)),
     )
     this.outOfContact = merge(lost, neverServed)
-    // An application may answer `GROUP_REPLACED` with a new client, so `health` stops reporting it.
+    // Clear the `health` problem, because an application may handle `GROUP_REPLACED` by creating a
+    // new client.
     this.#endReplacedProblem()
   }
 
@@ -158,10 +172,10 @@ export class GroupRequests {
   }
 
   /**
-   * Asks one member after another until one serves the request. A late reply counts too: on a slow
-   * link or disk, every reply may be late.
-   *
-   * @param target a pid has a pinned page, and gets two tries before `REVISION_COMPACTED`
+   * Asks one member after another until one serves the request. A late reply is accepted too,
+   * because on a slow link or disk every reply may be late.
+   * @param target a pid selects the member that has pinned a listing's revision. It gets two tries
+   *   before the request fails with `REVISION_COMPACTED`
    */
   ask(value: StoreRequest, target: Target | Pid): Observable<MemberReply> {
     const { scheduler } = this.#options
@@ -182,7 +196,7 @@ export class GroupRequests {
         this.#onOutage(sinceMs)
         const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
         const pause = timer(pauseMs, scheduler)
-        // Only writes need a budget: all reads and watches share a few requests.
+        // Only writes need a retry budget, because all reads and watches share a few requests.
         const isBudgeted = pauseMs > 0 && value.type === 'propose'
         const due: Observable<unknown> = isBudgeted
           ? pause.pipe(switchMap(() => this.#retries.permitFor(value.bytes, sinceMs)))
@@ -237,12 +251,18 @@ export class GroupRequests {
     for (const subscriber of this.#subscribers) subscriber.error(error)
   }
 
-  /** `health` reports a replaced group until the application closes its client, or connects again. */
+  /**
+   * Stops `health` from reporting a replaced group, when the application closes its client or
+   * connects again.
+   */
   #endReplacedProblem(): void {
     servicesOf(this.#mailbox)?.tallies?.endEpisode('group-replaced', this.#options.group)
   }
 
-  /** An attempt runs to its end even if its caller leaves: cancelling would make a dead letter. */
+  /**
+   * Sends one attempt. It continues even if the caller unsubscribes, because cancelling would cause
+   * a dead letter.
+   */
   #send(pid: Pid, value: StoreRequest, timeouts: number, handler: AttemptHandler): void {
     const waits = value.type === 'changes' && value.wait === true
     const isOlder = this.#older.has(pid)
@@ -251,7 +271,8 @@ export class GroupRequests {
     const timeoutMs = Math.min(SLOW_ANSWER_MS, LATE_FACTOR * Math.max(ANSWER_MS, lateMs))
     const { maxMessageBytes } = this.limits
     const client = [maxMessageBytes, this.#founding, this.#pageBytes, Math.ceil(timeoutMs)] as const
-    // `last` makes an older member answer at once, until it is known to need a longer timeout.
+    // With `last`, a member of an older release answers at once. Omit it once the member is known
+    // to be older, since the timeout then allows for its longer poll.
     const sent = waits && isOlder ? { ...value, client, last: undefined } : { client, ...value }
     const { scheduler } = this.#options
     const sentMs = scheduler.now()
@@ -266,8 +287,9 @@ export class GroupRequests {
       end(servedMs)
     })
     const onLate = (): void => {
-      // A member that still serves earlier writes is working off its queue, and a copy would only
-      // lengthen it. Reads prove nothing: a member that cannot commit answers them too.
+      // Keep waiting while the member still answers earlier writes. It is working through its
+      // queue, which a duplicate would only lengthen. Reads prove nothing, because a member that
+      // cannot commit still answers them.
       const served = isWrite ? this.#servedWrites.get(pid) : undefined
       const restMs = served && served.number < number ? served.atMs + lateMs - scheduler.now() : 0
       if (restMs >= 1) {
@@ -307,7 +329,10 @@ export class GroupRequests {
     if (tookMs > ANSWER_MS / 2) this.#pageBytes = Math.max(PAGE_BYTES_MIN, this.#pageBytes / 2)
   }
 
-  /** Learns from a reply, and returns whether it serves the request. */
+  /**
+   * Updates what is known about the group from a reply, and returns whether the reply serves the
+   * request.
+   */
   #accept(value: StoreRequest, { pid, plain, packed }: MemberReply, isPinned: boolean): boolean {
     const nowMs = this.#options.scheduler.now()
     if (packed === undefined) {
@@ -321,7 +346,7 @@ export class GroupRequests {
       packed.member
     const isCurrent = replicationState === 'current'
     const isServed = value.type in packed
-    // A member without a leader may have the folder of a former group.
+    // Do not trust a member without a leader, whose data folder may belong to a former group.
     const isInGroup = isServed && (isCurrent || replicationState === 'behind')
     if (isInGroup) this.#founding ??= founding
     if (isCurrent && founding !== undefined && founding !== (this.#founding ?? founding)) {
@@ -347,7 +372,7 @@ export class GroupRequests {
       REPLICATION_STATE_TEXTS[replicationState] ?? `is ${replicationState}`,
       nowMs,
     )
-    // A stale member's local read is the last resort.
+    // Accept a local read from a stale member only if there is no alternative.
     const mayBeStale = value.type === 'read' && value.mode === 'local' && !isPinned
     if (!isServed || (mayBeStale && this.#members.hasAlternative(nowMs))) return false
     if (isRewound === true && !this.#rewound.has(pid)) {
@@ -379,7 +404,9 @@ export class GroupRequests {
     this.#outage = undefined
   }
 
-  /** Looks for the group at the node's other peers: it may have moved while the client was idle. */
+  /**
+   * Looks for the group on the node's other peers, in case it has moved while the client was idle.
+   */
   #probe(probed: Set<Pid>): void {
     if (this.#founding === undefined || this.#members.hasAlternative(this.#options.scheduler.now()))
       return
@@ -390,7 +417,7 @@ export class GroupRequests {
     for (const pid of this.#mailbox.peers.value.keys()) {
       if (probed.has(pid) || !this.#members.isUp(pid)) continue
       probed.add(pid)
-      // Most peers have no replica, so a failure is the usual answer.
+      // Ignore failures, because most peers have no replica.
       this.#send(pid, { type: 'read', mode: 'local', queries: [] }, 0, { next: learn })
     }
   }
@@ -415,7 +442,9 @@ function replacedError(group: string): ClusterError {
   return new ClusterError('GROUP_REPLACED', `${what}, so ${advice}`)
 }
 
-/** Returns the error of a request that no other member would answer either. */
+/**
+ * Returns the error with which to fail a request, or undefined if another member may still answer.
+ */
 function finalError(error: unknown): unknown {
   if (isClusterError(error, 'REMOTE_ERROR')) {
     const { code, message } = error.cause as { readonly code: unknown; readonly message: string }
@@ -427,7 +456,8 @@ function finalError(error: unknown): unknown {
     const { reason } = (error.cause ?? {}) as { readonly reason?: unknown }
     return UNSENDABLE.has(reason) ? error : undefined
   }
-  // `CLOSED` is this node's: the store follows once `takeUntil(node.closed)` has had its turn.
+  // This `CLOSED` comes from the local node. Do not fail yet: the store closes right after
+  // `takeUntil(node.closed)` has fired.
   const isLost = isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT', 'DELIVERY_UNKNOWN', 'CLOSED')
   return isLost ? undefined : error
 }

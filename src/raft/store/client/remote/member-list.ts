@@ -1,17 +1,20 @@
-/** The members of a group as one client knows them, and which of them to ask. */
+/** A client's view of a group's members, from which it chooses whom to ask. */
 import type { Mailbox } from '../../../../common/ports/mailbox.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Random } from '../../../../common/base/seeded-random.ts'
 import { isUsable } from '../../../../common/model/peer.ts'
 import { hasFailed } from '../../../replication/members/out-of-contact.ts'
 
-/** A member that has failed is no alternative to a stale one for this long. */
+/** How long after a failure a member is not considered an alternative to a stale member. */
 const SUSPECT_MS = 3_000
 
-/** Writes go to the leader, if it is known. Watches stay at one member, the client's home. */
+/**
+ * Where to send a request: to the leader if it is known, or to the client's home, which is the
+ * member that serves its watches and local reads.
+ */
 export type Target = 'leader' | 'home'
 
-/** Chooses members. */
+/** Chooses the member for each request. */
 export class MemberList {
   readonly #mailbox: Pick<Mailbox, 'links' | 'peers'>
   readonly #configured: readonly Pid[]
@@ -31,7 +34,7 @@ export class MemberList {
     return [...new Set([...this.#voters, ...this.#configured])]
   }
 
-  /** The leader that the latest answer has named, unless it has failed since. */
+  /** The leader according to the latest reply, unless it has failed since. */
   get leader(): Pid | undefined {
     return this.#leader ?? undefined
   }
@@ -40,14 +43,16 @@ export class MemberList {
     return isUsable(this.#mailbox.links.value.get(pid)?.state)
   }
 
-  /** Returns undefined if no member is a peer of this node. */
+  /** Returns the member to ask, or undefined if no member is a peer of this node. */
   choose(target: Target): Pid | undefined {
     if (target === 'leader' && this.#leader !== null && this.isUp(this.#leader)) return this.#leader
     if (!this.isUp(this.#home)) this.#moveHome()
     return this.#mailbox.peers.value.has(this.#home) ? this.#home : undefined
   }
 
-  /** @param isCurrent whether the source is up to date; otherwise its voters are only added */
+  /**
+   * @param isCurrent whether the reporting member is up to date. If not, no known voter is removed
+   */
   onVoters(voters: readonly Pid[], isCurrent: boolean): void {
     this.#voters = isCurrent ? voters : [...new Set([...this.#voters, ...voters])]
     if (isCurrent && !voters.includes(this.#home)) this.#moveHome()
@@ -64,14 +69,14 @@ export class MemberList {
     if (this.#home === pid) this.#moveHome()
   }
 
-  /** Returns whether a connected voter has not failed lately. */
+  /** Returns whether there is a connected voter without a recent failure. */
   hasAlternative(nowMs: number): boolean {
     return this.#voters.some((pid) => this.isUp(pid) && this.#failedMs(pid) < nowMs - SUSPECT_MS)
   }
 
   /**
-   * Returns false if the links to half of the voters have failed, or if every member is out of
-   * reach or has failed to serve this client since that time.
+   * Returns false if the links to at least half of the voters have failed. Also returns false if
+   * every member is unreachable or has failed a request since `sinceMs`.
    */
   mayHaveMajority(sinceMs: number): boolean {
     const { links, peers } = this.#mailbox
@@ -82,7 +87,7 @@ export class MemberList {
     return (down === 0 || 2 * down < this.#voters.length) && this.all.some(mayServe)
   }
 
-  /** Says for each member why it does not serve this client. */
+  /** Describes why each member is not serving this client. */
   describe(): string {
     const reasonOf = (pid: Pid): string => {
       if (!this.#mailbox.peers.value.has(pid)) return 'is not a peer of this node'
@@ -92,7 +97,10 @@ export class MemberList {
     return this.all.map((pid) => `member ${pid} ${reasonOf(pid)}`).join('; ')
   }
 
-  /** Prefers connected members, and among them the one that failed longest ago. */
+  /**
+   * Picks a new home member. Prefers connected members, and among them the one that failed longest
+   * ago.
+   */
   #moveHome(): void {
     const peers = this.all.filter((pid) => this.#mailbox.peers.value.has(pid))
     const up = peers.filter((pid) => this.isUp(pid))

@@ -1,4 +1,6 @@
-/** Combines queries into requests that fit a message, with a bounded number in flight. */
+/**
+ * Batches queries into requests that fit in a message, and limits the number of requests in flight.
+ */
 import type { GroupRequests, MemberReply } from './group-requests.ts'
 import {
   EMPTY,
@@ -18,7 +20,9 @@ import type { Target } from './member-list.ts'
 
 const REQUESTS_MAX = 4
 const QUERIES_MAX = 1_000
-/** Upper bounds for the keys and values of a request and a query, and a query's fixed bytes. */
+/**
+ * Upper bounds for overhead: the values per request, the values per query, and the bytes per query.
+ */
 const REQUEST_VALUES = 20
 const QUERY_VALUES = 13
 const QUERY_BYTES = 70
@@ -31,13 +35,13 @@ interface Pending {
   readonly query: StoreQuery
   readonly subscriber: Subscriber<unknown>
   readonly project: (answered: Answered) => unknown
-  /** Set once it has left the queue. */
+  /** Set once the query has been moved from the queue into a batch. */
   onEnded: (() => void) | undefined
 }
 
 type Batch = readonly Pending[]
 
-/** The queries of one mode for one target. */
+/** Batches the queries that have the same read mode and target member. */
 export class QueryBatches {
   readonly #requests: GroupRequests
   readonly #mode: ReadMode
@@ -87,7 +91,7 @@ export class QueryBatches {
     return batch
   }
 
-  /** Works on a batch until each of its subscribers has an answer or has left. */
+  /** Sends a batch until each of its subscribers has an answer or has unsubscribed. */
   #start(batch: Batch): void {
     this.#inFlight++
     const work = of(batch)
@@ -106,7 +110,10 @@ export class QueryBatches {
     }
   }
 
-  /** Emits what is left to ask: queries whose answers did not fit, or the halves of a failure. */
+  /**
+   * Sends a batch, and emits what remains to be sent: the queries whose answers did not fit, or
+   * both halves of a batch that failed.
+   */
   #send(batch: Batch): Observable<Batch> {
     if (batch.length === 0) return EMPTY
     const queries = batch.map(({ query }) => query)

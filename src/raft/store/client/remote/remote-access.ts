@@ -42,12 +42,14 @@ import type { Target } from './member-list.ts'
 import { coverOf } from '../shared/prefix-cover.ts'
 import { unpinnedList, withSmallerPages } from './unpinned-list.ts'
 
-/** An older member cuts a batch of changes at this size, even inside a command. */
+/**
+ * The size at which a member of an older release cuts a batch of changes, even within a command.
+ */
 const PLAIN_BATCH_BYTES = 1024 * 1024
-/** The keys and values of a request for changes, without its prefixes. */
+/** How much a `changes` request counts towards `maxMessageValues`, excluding its prefixes. */
 const CHANGES_VALUES = 24
 
-/** The access of a process without a replica. */
+/** The `StoreAccess` of a process without a replica. */
 export class RemoteAccess implements StoreAccess {
   readonly warn: StoreAccess['warn']
   readonly ended: Observable<never>
@@ -85,7 +87,8 @@ export class RemoteAccess implements StoreAccess {
     this.ended.subscribe({
       error: (error: ClusterError) => {
         this.#hasEnded = true
-        // After any other end, writes get the error of their request, which keeps its code.
+        // For other errors, let each write fail through its own request, which preserves the error
+        // code.
         if (error.code === 'CLOSED') this.#proposer.close(error)
       },
     })
@@ -171,7 +174,8 @@ export class RemoteAccess implements StoreAccess {
 
   #list(query: ListQuery, mode: ReadMode, target: Target | Pid): Observable<Page> {
     return this.#ask(query, mode, target, identity).pipe(
-      // Until the member has a free pin.
+      // Ask again while the answer is `null`, which means that the member cannot pin another
+      // revision yet.
       repeat({ delay: () => timer(PAUSE_MS, this.#scheduler) }),
       first(([{ packed }, at]) => packed?.read?.[at] !== null),
       map((answered) => {
@@ -199,7 +203,10 @@ export class RemoteAccess implements StoreAccess {
   }
 }
 
-/** A message would replace the lone surrogate, and so the member would read another key. */
+/**
+ * Creates the error for a key with a lone surrogate. Encoding would replace it, so the member would
+ * read a different key.
+ */
 function cutKeyError(key: string): ClusterError {
   const detail = `the key or prefix ${JSON.stringify(key)} has a lone surrogate`
   const cause = { reason: 'not-encodable', outcome: 'not-delivered', detail }
@@ -207,7 +214,7 @@ function cutKeyError(key: string): ClusterError {
   return new ClusterError('NOT_DELIVERED', message, { cause })
 }
 
-/** The one value of a `get` is decoded at once, so it needs no copy. */
+/** Unpacks the answer to a `get` without copying the value, which is decoded immediately. */
 function pageOfGet(answered: Answered): Page {
   const answer = answered[0].packed?.read?.[answered[1]]
   if (!answer) return pageOf(answered)
@@ -225,7 +232,10 @@ function pageOf([{ plain, packed }, at]: Answered): Page {
   return { records, revision, rest: isPinned ? `${records.at(-1)?.key}\0` : undefined }
 }
 
-/** `isPartial` is undefined if the member has not got as far as `first`, and so cannot tell. */
+/**
+ * Unpacks a batch of changes. `isPartial` is undefined if the member has not reached revision
+ * `first`, and so cannot know.
+ */
 function batchOf({ plain, packed }: MemberReply, first: Revision): ChangeBatch {
   if (packed?.changes !== undefined) {
     const [found, next, isPartial] = packed.changes

@@ -1,7 +1,8 @@
 /**
- * Limits how many writes of a client go round the members again in a long outage. Thousands may wait,
- * as the grants of lost leases do, and repeating each after every pause would take the whole thread.
- * A few suffice to notice that the group is back. The others then lose a round trip.
+ * Limits how many writes a client retries during a long outage. Thousands may be waiting, such as
+ * the grants for lost leases, and retrying all of them after every pause would saturate the thread.
+ * A few retries are enough to detect that the group is back. The other writes then lose one round
+ * trip.
  */
 import { Observable, type SchedulerLike, type Subscriber, type Subscription, timer } from 'rxjs'
 import { COMMAND_OFFSET } from '../../../consensus/log/command.ts'
@@ -9,26 +10,35 @@ import { ENTRY_KIND, visitEntries } from '../../../consensus/log/entries.ts'
 import type { StoreCommand } from '../../state/store-command.ts'
 import { decodeValue } from '../../state/stored-value.ts'
 
-/** An outage is long once it has outlasted a few elections, and the usual timeout of a call. */
+/**
+ * How long an outage must last before the budget applies: a few elections, and the usual call
+ * timeout.
+ */
 const LONG_MS = 5_000
-/** The retries in each period. With three members, they take about a twentieth of a core. */
+/** Retries allowed per period. With three members, they use about 5% of a core. */
 const RETRIES_PER_PERIOD = 32
-/** The retries that follow each served write: as many as a new client sends before its first result. */
+/** Retries allowed after each served write. A new client sends as many before its first result. */
 const RETRIES_PER_ANSWER = 512
-/** A renewal has only a few numbers and names, so a larger command need not be decoded. */
+/**
+ * Upper bound for the size of a `renew` command. Larger commands need not be decoded to look for
+ * one.
+ */
 const RENEWAL_BYTES_MAX = 128
 
-/** The retries that may begin, and those that wait. */
+/** Hands out permits for retries, and queues the retries that exceed the budget. */
 export class RetryBudget {
   readonly #scheduler: SchedulerLike
   readonly #periodMs: number
-  /** The oldest first. */
+  /** The retries that wait for a permit, oldest first. */
   readonly #waiting = new Set<Subscriber<void>>()
-  /** When the first write was asked that has needed a retry since the last served one. */
+  /**
+   * When the current outage began: the send time of the first write that needed a retry since the
+   * last success.
+   */
   #outageSinceMs: number | undefined
   #left = 0
   #periodEndMs = -Infinity
-  /** Runs while a retry waits. */
+  /** The timer that refills the budget. It runs only while a retry is waiting. */
   #refills: Subscription | undefined
 
   constructor(scheduler: SchedulerLike, periodMs: number) {
@@ -36,12 +46,15 @@ export class RetryBudget {
     this.#periodMs = periodMs
   }
 
-  /** Emits once, when a block of commands may be repeated. @param sinceMs when it was first sent */
+  /**
+   * Emits once, when a block (a batch of commands) may be retried.
+   * @param sinceMs when the block was first sent
+   */
   permitFor(block: Uint8Array, sinceMs: number): Observable<void> {
     return new Observable((subscriber) => {
       const nowMs = this.#scheduler.now()
       this.#outageSinceMs ??= sinceMs
-      // A lease may not have a round trip to spare.
+      // Never delay a renewal, because its lease may not have a round trip to spare.
       if (nowMs - this.#outageSinceMs < LONG_MS || hasRenewal(block)) return begin(subscriber)
       this.#waiting.add(subscriber)
       subscriber.add(() => {

@@ -1,4 +1,4 @@
-/** Lists through an older member, which cannot pin a revision. */
+/** Lists keys through a member of an older release, which cannot hold one revision across pages. */
 import { EMPTY, type Observable, catchError, expand, last, map, of, switchMap, toArray } from 'rxjs'
 import type { ListQuery, StoreAnswer } from '../../state/store-query.ts'
 import { type Page, type StoreAccess, compactedError } from '../shared/store-access.ts'
@@ -9,7 +9,10 @@ import { isClusterError } from '../../../../common/model/cluster-error.ts'
 
 const PAGE_ENTRIES = 4_000
 
-/** An older member sizes pages by bytes alone, so this asks for fewer entries if one is too complex. */
+/**
+ * Wraps `ask` to request fewer entries after a page has exceeded `maxMessageValues`. Members of
+ * older releases limit pages only by bytes.
+ */
 export function withSmallerPages(
   ask: (query: ListQuery) => Observable<Page>,
 ): (query: ListQuery) => Observable<Page> {
@@ -36,7 +39,7 @@ export function withSmallerPages(
   return askFewer
 }
 
-/** The reply of an older member has no field for the reason: its message begins with it. */
+/** Checks the start of the message, because an older member's reply has no field for the reason. */
 function isTooComplex(error: unknown): boolean {
   if (!isClusterError(error, 'REMOTE_ERROR')) return false
   const { code, message } = error.cause as ReplyError
@@ -44,10 +47,9 @@ function isTooComplex(error: unknown): boolean {
 }
 
 /**
- * Emits all entries at the revision of the last page, by applying the changes between two pages to
- * the earlier ones.
- *
- * @param ask asks for one page
+ * Emits all entries as of the last page's revision. Changes made between two pages are applied to
+ * the entries already read.
+ * @param ask requests one page
  */
 export function unpinnedList(
   query: ListQuery,
@@ -58,7 +60,7 @@ export function unpinnedList(
   const { prefix, first, limit } = query
   const entries = new Map(firstPage.records.map((record) => [record.key, record]))
   const addPage = (before: StoreAnswer, page: StoreAnswer): Observable<StoreAnswer> => {
-    // A local read has moved to a member that is further behind.
+    // Restart if a local read has switched to a member that is further behind.
     if (page.revision < before.revision) throw compactedError(before.revision)
     const isMissed = ({ key, revision }: StoreRecord): boolean =>
       hasPrefix(key, prefix) &&

@@ -1,6 +1,9 @@
-/** Covers any number of prefixes with a few shorter ones, so that one request serves them all. */
+/**
+ * Merges any number of prefixes into a cover: a few shorter prefixes that match all their keys, so
+ * that one request serves them all.
+ */
 
-/** Returns whether every key with this prefix matches the cover. */
+/** Returns whether every key with `prefix` also starts with one of the prefixes in `cover`. */
 export function covers(cover: readonly string[], prefix: string): boolean {
   return cover.some((one) => prefix.startsWith(one))
 }
@@ -18,7 +21,7 @@ export function coverOf(prefixes: readonly string[], countMax: number): readonly
 
 function commonPrefix(a: string, b: string): string {
   let length = 0
-  // By code points: half a surrogate pair cannot be sent.
+  // Compare by code points, because half of a surrogate pair cannot be sent.
   while (length < a.length && a.codePointAt(length) === b.codePointAt(length)) length++
   return a.slice(0, length)
 }

@@ -1,4 +1,6 @@
-/** What a store reads and writes through: the replica of this process, or those of others. */
+/**
+ * The interface through which a store handle reads and writes, using a local or a remote replica.
+ */
 import type { ChangeBatch, StoreAnswer, StoreQuery } from '../../state/store-query.ts'
 import {
   ClusterError,
@@ -13,18 +15,18 @@ import type { Environment } from '../../../../common/ports/environment.ts'
 import { servicesOf } from '../../../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../../../common/runtime/system.ts'
 
-/** How current an answer must be: see `ReadOptions`. */
+/** The consistency level of a read. See `ReadOptions`. */
 export type ReadMode = NonNullable<ReadOptions['mode']>
 
-/** Part of an answer. All of its pages have the same revision. */
+/** One page of a query's result. All pages of a result have the same revision. */
 export interface Page extends StoreAnswer {
   /** Reads the next page. Errors with `REVISION_COMPACTED` if the revision is no longer pinned. */
   readonly more?: Observable<Page> | undefined
-  /** Of a listing: whether its replica may have had a later state before a crash. */
+  /** For a listing, whether the replica's state may be older than it was before a crash. */
   readonly mayBeStale?: boolean | undefined
 }
 
-/** The group behind a store. */
+/** A store handle's access to its Raft group. */
 export interface StoreAccess {
   readonly group: string
   readonly commandBytesMax: number
@@ -33,24 +35,26 @@ export interface StoreAccess {
   readonly version: number
   /** The group's leader, as far as it is known. */
   readonly leader: Pid | undefined
-  /** False while no command can have reached the group. */
+  /** Whether a command may have reached the group yet. */
   readonly hasContact: boolean
-  /** Emits when no majority of the group is known to be within reach, or at once if that is so. */
+  /** Emits when a majority of the group seems unreachable, or immediately if it already does. */
   readonly outOfContact: Observable<unknown>
   /** Errors with the reason when the access has ended. */
   readonly ended: Observable<never>
-  /** Emits when a replica that was read is being repaired: what was read before may be wrong. */
+  /**
+   * Emits when a replica that served reads is repaired after diverging. Earlier reads may be wrong.
+   */
   readonly repaired: Observable<unknown>
   /** Proposes a command once, at the first subscription, and emits its result. */
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }>
-  /** Like `propose`, but does not compete with users' writes. */
+  /** Like `propose`, but bypasses `maxPending` and the queue of user writes. */
   upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }>
-  /** Asks at each subscription, and emits the first page. */
+  /** Runs the query at each subscription, and emits the first page. */
   read(query: StoreQuery, mode: ReadMode): Observable<Page>
   /**
-   * Emits one batch of whole commands from a revision on. It may be empty, or have other keys too.
-   * Errors with `REVISION_COMPACTED` if changes are missing.
-   *
+   * Emits one batch of changes from revision `first` on, never splitting a command. The batch may
+   * be empty, or include keys outside `prefixes`. Errors with `REVISION_COMPACTED` if changes are
+   * missing.
    * @param wait whether to wait for a change if there is none yet
    */
   changes(prefixes: readonly string[], first: Revision, wait: boolean): Observable<ChangeBatch>
@@ -58,21 +62,24 @@ export interface StoreAccess {
   untilAnswered(): Observable<never>
   /** Stops the jobs of `whileLeader` on the store's replica, and completes when they have ended. */
   stopJobs(): Observable<never>
-  /** Completes once the group can carry on without this node. */
+  /** Transfers leadership if this node is the leader, and then completes. */
   handOver(): Observable<unknown>
-  /** Closes at subscription, and completes when that is done. */
+  /** Closes the access when subscribed to, and completes when it is closed. */
   close(): Observable<unknown>
 }
 
 const READ_AGAIN = 'read the current state again, or use watchAll, which does so automatically'
 
-/** Creates the error of a watcher that has fallen too far behind. */
+/** Creates the error for a watcher that has fallen too far behind. */
 export function compactedError(first: Revision): ClusterError {
   const message = `the changes since revision ${first} are no longer available: ${READ_AGAIN}`
   return new ClusterError('REVISION_COMPACTED', message)
 }
 
-/** Creates the error of a watcher whose changes may have been wrong. */
+/**
+ * Creates the error for a watcher whose replica had diverged, so that its changes may have been
+ * wrong.
+ */
 export function repairedError(): ClusterError {
   const what = 'a replica that served this watch had diverged from its group'
   return new ClusterError('REVISION_COMPACTED', `${what}: ${READ_AGAIN}`)
@@ -83,13 +90,16 @@ export function closedError(): ClusterError {
   return new ClusterError('CLOSED', 'the store is closed')
 }
 
-/** Returns whether one part of a combined request may have caused an error, so the rest can go on. */
+/**
+ * Returns whether a single part of a batched request may have caused an error, so that the other
+ * parts are worth retrying.
+ */
 export function isErrorOfPart(error: unknown): boolean {
   const codes = ['REVISION_COMPACTED', 'INVALID_ARGUMENT', 'REMOTE_ERROR', 'NOT_DELIVERED'] as const
   return isClusterError(error, ...codes)
 }
 
-/** Subscribes again after an error with this code. */
+/** Resubscribes after an error with this code. */
 export function retryAfter<T>(code: ErrorCode): MonoTypeOperatorFunction<T> {
   const delay = (error: unknown): Observable<unknown> =>
     isClusterError(error, code) ? of(0) : throwError(() => error)

@@ -1,10 +1,10 @@
 /**
- * The requests of a store to the replicas of its group, from nodes that have none. Their form:
+ * The requests that a client without a replica sends to a store's members. For example:
  *
  *     { request: 'rx-cluster/store orders', value: { type: 'read', mode: 'local', queries: […] } }
  *
  * A request with `client` gets its reply packed into one binary, which `maxMessageValues` does not
- * limit. Older members ignore that field, and older clients lack it: both use the plain reply.
+ * limit. Older members ignore that field and older clients omit it, so both use the plain reply.
  */
 import { isBytes } from '../../../../common/base/built-ins.ts'
 import { type Fields, isCount, isObject } from '../../../../common/base/fields.ts'
@@ -23,15 +23,15 @@ import { isProposal } from '../../../consensus/raft/packet.ts'
 import type { PackedRecords } from '../../state/store-record.ts'
 import { messagePack } from '../../../../common/codec/message-pack.ts'
 
-/** A client asks again after this time, maybe another member. */
+/** How long a client usually waits for a reply before it retries, possibly with another member. */
 export const ANSWER_MS = 2_000
-/** A client waits this long at most for a member that is slow, and alive. */
+/** The longest that a client waits for a member that is slow but alive. */
 export const SLOW_ANSWER_MS = 60_000
-/** A request for changes waits this long for one. */
+/** How long a member holds a `changes` request open if there is no change. */
 export const CHANGES_MS = 1_000
-/** The size of a page at most: a larger one would delay the heartbeats behind it. */
+/** Maximum size of a page. A larger page would delay the heartbeats queued behind it. */
 export const PAGE_BYTES_MAX = 1024 * 1024
-/** The most prefixes in one request for changes. */
+/** Maximum number of prefixes per `changes` request. */
 export const PREFIXES_MAX = 32
 
 /** The state of one replica of a store. */
@@ -39,16 +39,19 @@ export interface MemberStatus {
   readonly role: Role
   readonly voters: readonly Pid[]
   readonly learners: readonly Pid[]
-  /** Why it takes no part: its disk was damaged, or is not the one that the group knows. */
+  /**
+   * Whether its disk has lost entries. `isExcluded` means that the group does not recognize its
+   * disk. In both cases, the replica takes no part in the group.
+   */
   readonly isRecovering: boolean
   readonly isExcluded: boolean
-  /** The latest change that it has. */
+  /** The revision of its latest change. */
   readonly revision: Revision
-  /** Keys and values, in bytes. */
+  /** The total size of the keys and values. */
   readonly bytes: number
 }
 
-/** What a node asks a replica. */
+/** A client's request to a member. */
 export type StoreRequest = {
   readonly client?:
     | readonly [
@@ -65,19 +68,24 @@ export type StoreRequest = {
   | {
       readonly type: 'changes'
       readonly prefix: string
-      /** Replace `prefix` and `last` at members that know them. */
+      /**
+       * `prefixes` and `wait` replace `prefix` and `last`, which remain for members of older
+       * releases.
+       */
       readonly prefixes?: readonly string[] | undefined
       readonly wait?: boolean | undefined
       readonly first: Revision
-      /** The answer comes at once when there are no changes up to here. */
+      /** A member that has reached this revision answers at once, even without changes. */
       readonly last?: Revision | undefined
     }
   | { readonly type: 'status' }
-  /** Hands over to this replica, or to any. */
+  /** Transfers leadership to the replica `to`, or to any replica if omitted. */
   | { readonly type: 'transfer'; readonly to?: Pid | undefined }
 )
 
-/** What a replica answers: of a request, the part with its type. */
+/**
+ * A member's reply. The result is in `packed`, or in the field named after the request's `type`.
+ */
 export interface StoreReply {
   /** The leader that the replica follows. */
   readonly leader: Pid | null
@@ -85,7 +93,7 @@ export interface StoreReply {
   readonly read?: readonly PlainAnswer[] | undefined
   readonly changes?:
     { readonly changes: readonly StoreChange[]; readonly next: Revision } | undefined
-  /** A `PackedReply`. */
+  /** An encoded `PackedReply`. */
   readonly packed?: Uint8Array | undefined
   readonly status?: MemberStatus | undefined
   /** The pid of the new leader. */
@@ -100,10 +108,16 @@ export interface PlainAnswer {
   readonly rest?: string | undefined
 }
 
-/** An answer with encoded values; null if the member has no free pin, so the client asks again. */
+/**
+ * An answer with encoded values. It is null if the member cannot pin another revision for a
+ * listing, and the client then retries.
+ */
 export type PackedAnswer = readonly [PackedRecords, revision: Revision, isPinned: boolean] | null
 
-/** What a member tells a client. A member that cannot serve the request sends only `member`. */
+/**
+ * A reply that is sent as one binary. A member that cannot serve the request sends only `member`,
+ * its own state.
+ */
 export interface PackedReply {
   readonly member: readonly [
     replicationState: string,
@@ -116,20 +130,20 @@ export interface PackedReply {
     mayBeStale?: boolean,
   ]
   readonly propose?: BlockOutcome | undefined
-  /** Answers the first queries: as many as fit. */
+  /** The answers to as many of the queries as fit, in order. */
   readonly read?: readonly PackedAnswer[] | undefined
   readonly changes?: readonly [PackedRecords, next: Revision, isPartial: boolean] | undefined
 }
 
 const codec = messagePack({ maxMessageValues: 2 ** 19, lendsBinaries: true })
 
-/** Returns the `packed` field of a reply. */
+/** Encodes a reply for the `packed` field. */
 export function packReply(reply: PackedReply): Uint8Array {
   const { memory, start, end } = codec.encode(reply, 0)
   return memory.subarray(start, end)
 }
 
-/** @throws Error for bytes that are no reply */
+/** @throws Error if the bytes are not a valid reply */
 export function unpackReply(bytes: Uint8Array): PackedReply {
   const reply = codec.decode(bytes, 0, bytes.length)
   const { member, propose, read = [] } = isObject(reply) ? reply : ({} as Fields)

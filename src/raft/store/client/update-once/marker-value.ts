@@ -1,23 +1,27 @@
 /**
- * The value of a marker of `updateOnce`: the hash of the call's fingerprint, or `true` without one.
- * Other releases compare these hashes, so their form must never change.
+ * The value of a marker, the key that records that an `updateOnce` request was applied. It is the
+ * hash of the call's fingerprint, or `true` if there is none. Other releases compare these hashes,
+ * so their format must never change.
  */
 import { createHash } from 'node:crypto'
 
-/** Tells a hash from the values of markers that applications write themselves. */
+/** Distinguishes a hash from the values in markers that applications write themselves. */
 const PREFIX = 'fp1:'
-/** 96 bits rule out an accident, and every member holds each marker in memory. */
+/**
+ * 96 bits rule out accidental collisions, and keep small the markers that every member holds in
+ * memory.
+ */
 const HASH_BYTES = 12
 
-/** Returns what the marker of a call holds. */
+/** Returns the value to store in a call's marker. */
 export function markerValueOf(fingerprint: string | undefined): string | true {
   if (fingerprint === undefined) return true
-  // UTF-8 would make all lone surrogates equal.
+  // Hash as UTF-16, because UTF-8 would make all lone surrogates equal.
   const hash = createHash('sha256').update(fingerprint, 'utf16le').digest()
   return PREFIX + hash.toString('base64url', 0, HASH_BYTES)
 }
 
-/** Returns whether both values have a fingerprint, and these differ. */
+/** Returns whether both marker values hold a fingerprint, and the fingerprints differ. */
 export function haveOtherFingerprints(own: string | true, found: unknown): boolean {
   return own !== true && typeof found === 'string' && found.startsWith(PREFIX) && found !== own
 }

@@ -10,7 +10,10 @@ import { WRITES_MAX, encodeWritten } from '../keys/write-command.ts'
 import type { Transaction, TransactionWrite } from '../store.ts'
 import { haveOtherFingerprints } from './marker-value.ts'
 
-/** The key and each marker take a condition and a write. */
+/**
+ * Maximum number of calls per batch. The key and each call's marker need one condition and one
+ * write.
+ */
 export const BATCH_CALLS_MAX = WRITES_MAX / 2 - 1
 
 /** The result of `updateOnce`: the value that its function returned, unless the request is a repeat. */
@@ -18,7 +21,7 @@ export type UpdateOnceResult<Value = unknown> =
   | { readonly isRepeat: false; readonly value: Value }
   | { readonly isRepeat: true; readonly value?: undefined }
 
-/** How a call ends. */
+/** The result or error of a call. */
 export type UpdateOutcome = UpdateOnceResult | { readonly error: unknown }
 
 /** One call of `updateOnce`. */
@@ -26,7 +29,7 @@ export interface UpdateCall {
   /** The store handle's setup, with the decoder of this call's schema. */
   readonly setup: KeySetup
   readonly requestId: string
-  /** The key that exists once the request has been applied. */
+  /** The marker key, which exists once the request has been applied. */
   readonly marker: string
   readonly markerValue: string | true
   readonly markerTtlMs: number
@@ -34,7 +37,7 @@ export interface UpdateCall {
   readonly settle: (outcome: UpdateOutcome) => void
 }
 
-/** Returns how a call ends whose marker exists already, with the value `found`. */
+/** Returns the outcome of a call whose marker already exists with the value `found`. */
 export function repeatOutcome(
   { requestId, markerValue }: UpdateCall,
   found: unknown,
@@ -45,13 +48,16 @@ export function repeatOutcome(
   return { error: invalidArgument('updateOnce', [`${problem}, ${advice}`]) }
 }
 
-/** The calls of one transaction. */
+/** The calls that share one transaction. */
 export class UpdateBatch {
-  /** They hold only if the transaction succeeds: even a refusal may rest on an unstored value. */
+  /**
+   * The outcome of each call. Even an error is valid only if the transaction succeeds, because it
+   * may depend on a value that is not stored yet.
+   */
   readonly outcomes = new Map<UpdateCall, UpdateOutcome>()
   readonly #stored: StoreRecord
   readonly #markers = new Map<string, TransactionWrite & { readonly value: unknown }>()
-  /** Has the latest result, encoded, so that no two calls share an object. */
+  /** The value after the latest call. It is kept encoded, so that no two calls share an object. */
   #latest: StoreRecord
 
   constructor(key: string, stored: StoreRecord = new StoreRecord(key, 0, 0)) {
@@ -59,7 +65,7 @@ export class UpdateBatch {
     this.#latest = stored
   }
 
-  /** Runs the function of a call whose marker is not in the store. */
+  /** Runs the `change` callback of a call whose marker is not in the store. */
   add(call: UpdateCall): void {
     try {
       const earlier = this.#markers.get(call.marker)
@@ -70,7 +76,10 @@ export class UpdateBatch {
     }
   }
 
-  /** Returns undefined if all calls were refused. Each has then seen the stored value. */
+  /**
+   * Builds the transaction. Returns undefined if all calls failed, in which case each saw the
+   * stored value.
+   */
   transaction(): Transaction | undefined {
     const { value } = this.#latest
     if (value === undefined || this.#markers.size === 0) return undefined
@@ -85,7 +94,10 @@ export class UpdateBatch {
     }
   }
 
-  /** Checks the known limits here, because a refused transaction delays all other calls. */
+  /**
+   * Runs a call's `change`, and checks the known limits early, because a refused transaction delays
+   * all other calls.
+   */
   #apply({ setup, marker, markerValue, markerTtlMs, change }: UpdateCall): unknown {
     setup.expiring.checkTtl('updateOnce', markerTtlMs)
     const present = decodedEntry(setup, this.#latest, undefined)?.value
@@ -108,7 +120,8 @@ function checkReturned(value: unknown): void {
   if (value === undefined)
     throw invalidArgument('updateOnce', ['change: the function returned no value'])
   if (!isPromiseLike(value)) return
-  // The call fails either way, and an unhandled rejection would end the process as well.
+  // Ignore the promise's rejection. The call fails anyway, and an unhandled rejection would end the
+  // process.
   if (isPromise(value)) value.catch(noop)
   const problem = 'change: expected a synchronous function, but it returned a promise'
   throw invalidArgument('updateOnce', [`${problem}: await what it needs before the call`])

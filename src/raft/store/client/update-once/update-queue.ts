@@ -1,7 +1,7 @@
 /**
- * Serves the waiting `updateOnce` calls of one key, one attempt after another. An attempt reads
- * the key and the markers of some calls, runs their functions, and writes one transaction. A call
- * waits until an attempt has settled it, so after a conflict it simply takes part in the next one.
+ * Runs the waiting `updateOnce` calls of one key, in successive attempts. An attempt reads the key
+ * and the markers (keys that record applied requests) of a batch of calls, runs their callbacks,
+ * and writes one transaction. After a conflict, the calls stay queued for the next attempt.
  */
 import {
   EMPTY,
@@ -34,11 +34,13 @@ import {
   repeatOutcome,
 } from './update-batch.ts'
 
-/** A wait of this length marks a backlog. It leaves most of the usual timeout of 5 s. */
+/** The wait that indicates a backlog. It leaves most of the usual call timeout of 5 s. */
 const BACKLOG_MS = 1_000
-/** Enough for another instance in the same region to read and write. */
+/**
+ * Maximum pause between attempts: enough for another instance in the same region to read and write.
+ */
 const PAUSE_MS_MAX = 100
-/** An attempt runs no further function after this time, which is far below an election timeout. */
+/** Time budget for the `change` callbacks of one attempt. It is far below an election timeout. */
 const CHANGES_MS_MAX = 100
 
 interface Waiting {
@@ -46,24 +48,29 @@ interface Waiting {
   readonly context: Context
 }
 
-/** Emits whether it has changed the key. */
+/** An attempt, which emits whether it changed the key. */
 type UpdateAttempt = Observable<boolean>
 
-/** The calls of one store handle on one key. It lasts while a call waits or a write is under way. */
+/**
+ * One store handle's queue for one key. It exists while a call is waiting or a write is in flight.
+ */
 export class UpdateQueue {
   readonly #setup: KeySetup
   readonly #key: string
-  /** In the order of subscription. */
+  /** The waiting calls, in order of subscription. */
   readonly #waiting = new Map<UpdateCall, Waiting>()
   readonly #attempts: Subscription
-  /** A write goes on without subscribers, so that a later one gets its outcome. */
+  /**
+   * Whether a write is in flight. It continues without subscribers, so that a later subscriber gets
+   * its outcome.
+   */
   #isWriting = false
   #callsMax = BATCH_CALLS_MAX
-  /** The time that conflicts have cost since the latest batch was done. */
+  /** The time lost to conflicts since the latest completed batch. */
   #conflictsMs = 0
   /** When the current attempt began. */
   #attemptStartMs = 0
-  /** When the latest batch was done, and how long that was after the one before. */
+  /** When the latest batch completed. `#batchMs` is the interval between the last two batches. */
   #doneMs: number
   #batchMs = 0
 
@@ -75,7 +82,7 @@ export class UpdateQueue {
     this.#attempts = setup.mutex
       .runExclusive(key, attempt)
       .pipe(
-        // The calls of one task share an attempt.
+        // Defer the attempt, so that all calls from the same task share it.
         subscribeOn(asapScheduler),
         switchMap((pauseMs) => this.#afterAttempt(pauseMs)),
         repeat(),
@@ -84,13 +91,13 @@ export class UpdateQueue {
     this.#attempts.add(onEnded)
   }
 
-  /** Lets a call wait. Its function will run in the present async context. */
+  /** Queues a call. Its callback will run in the current async context. */
   add(call: UpdateCall): void {
     if (this.#waiting.has(call)) return
     this.#waiting.set(call, { sinceMs: this.#setup.scheduler.now(), context: currentContext() })
   }
 
-  /** Keeps the function of a call from running again. */
+  /** Dequeues a call, so that its callback does not run again. */
   remove(call: UpdateCall): void {
     this.#waiting.delete(call)
     this.#endIfIdle()
@@ -100,25 +107,27 @@ export class UpdateQueue {
     if (this.#waiting.size === 0 && !this.#isWriting) this.#attempts.unsubscribe()
   }
 
-  /** Emits how long to pause afterwards. */
+  /** Runs one attempt, and emits how long to pause afterwards. */
   #attempt(): Observable<number> {
     const { random, scheduler } = this.#setup
     this.#attemptStartMs = scheduler.now()
-    // In a backlog, the oldest calls would time out during their write, so the newest go first.
+    // In a backlog, serve the newest calls first, because the oldest would time out during their
+    // write.
     const candidates = [...this.#waiting.keys()].slice(this.#hasBacklog() ? -BATCH_CALLS_MAX : 0)
     return this.#read(candidates.slice(0, this.#callsMax)).pipe(
       map((hasWon) => {
         const isSerial = candidates.length === 1 && this.#waiting.size <= 1
         if (!hasWon || isSerial) return 0
-        // Without a pause, the instance nearest to the leader would win every conflict.
+        // Pause after a success, or the instance nearest to the leader would win every conflict.
         return random() * Math.min(2 * (scheduler.now() - this.#attemptStartMs), PAUSE_MS_MAX)
       }),
     )
   }
 
   /**
-   * Returns whether the oldest call has waited long, and serving all would take long too. By age
-   * alone, one stall would let the new calls of a pool of workers pass the oldest for ever.
+   * Returns whether the oldest call has waited long, and draining the queue would also take long.
+   * If only age counted, then after one stall the new calls of a worker pool would starve the
+   * oldest call.
    */
   #hasBacklog(): boolean {
     const nowMs = this.#setup.scheduler.now()
@@ -133,10 +142,12 @@ export class UpdateQueue {
       this.#setup.access.read({ type: 'get', key }, 'linearizable')
     return forkJoin([get(this.#key), forkJoin(calls.map(({ marker }) => get(marker)))]).pipe(
       switchMap(([page, markers]) => {
-        // With a marker that is older than the value, a request could be refused by its own result.
+        // Retry if a marker was read at an older revision than the value. The value could already
+        // include that request, and `change` might then refuse it.
         if (markers.some(({ revision }) => revision < page.revision)) return of(false)
         this.#isWriting = true
-        // Under `retry`, a refused call waits again at once. Its marker would fail the whole batch.
+        // Build the batch only from calls without a marker. Under `retry`, a refused call is queued
+        // again at once, and its marker would fail the whole batch.
         const unmarked: UpdateCall[] = []
         for (const [at, call] of calls.entries()) {
           const marker = markers[at]?.records[0]
@@ -171,7 +182,8 @@ export class UpdateQueue {
       tap((isDone) => (isDone ? this.#onDone(batch) : this.#onConflict())),
       catchError((error: unknown) => {
         const calls = [...batch.outcomes.keys()]
-        // Nothing was written, perhaps because of one call. Smaller batches single it out.
+        // Nothing was written, perhaps because of a single call. Halve the batch to isolate that
+        // call.
         const isRefusal = isClusterError(error, 'INVALID_ARGUMENT', 'STORE_FULL', 'LEASE_LOST')
         if (!isRefusal || calls.length === 1) return this.#fail(calls, error)
         this.#callsMax = Math.floor(calls.length / 2)
@@ -211,7 +223,7 @@ export class UpdateQueue {
     if (this.#attempts.closed) return EMPTY
     return timer(pauseMs, scheduler).pipe(
       takeUntil(access.ended),
-      // The next read brings this error to the calls.
+      // Ignore the error here. The next read delivers it to the calls.
       catchError(() => EMPTY),
     )
   }

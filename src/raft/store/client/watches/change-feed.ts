@@ -1,9 +1,10 @@
 /**
  * Serves any number of watchers with one request at a time.
  *
- * Watchers at the same position form a cohort. The live cohort waits for changes. Watchers that
- * start further back catch up in cohorts of their own, taking turns with the live one, and then
- * join it. A cohort whose request fails is halved until the watchers at fault are alone.
+ * Watchers at the same revision form a cohort. The live cohort waits for new changes. Watchers that
+ * start further back catch up in separate cohorts, whose requests alternate with those of the live
+ * cohort, and then join it. If a cohort's request fails, the cohort is bisected to isolate the
+ * watchers that cause the failure.
  */
 import { Observable, type Subscriber, type Subscription, asapScheduler } from 'rxjs'
 import { type StoreAccess, isErrorOfPart, repairedError } from '../shared/store-access.ts'
@@ -19,7 +20,10 @@ type FeedAccess = Pick<StoreAccess, 'changes'> & Partial<Pick<StoreAccess, 'repa
 interface Watcher {
   readonly prefix: string
   readonly subscriber: Subscriber<ChangeBatch>
-  /** It needs no change before this revision, nor before its cohort's. */
+  /**
+   * The watcher's starting revision. Its position is this or its cohort's `next`, whichever is
+   * later.
+   */
   first: Revision
   cohort?: Cohort
 }
@@ -29,7 +33,7 @@ class Cohort {
   next: Revision = Infinity
   cover: readonly string[] = []
   readonly #index = new PrefixIndex<Watcher>()
-  /** Watchers that have left since the cover was built. */
+  /** The number of watchers that have left since `cover` was built. */
   #left = 0
 
   constructor(watchers: readonly Watcher[] = []) {
@@ -50,7 +54,7 @@ class Cohort {
     this.#left++
   }
 
-  /** Narrows the cover once half of its watchers have left. */
+  /** Rebuilds `cover`, the prefixes to request, once half of the watchers have left. */
   tidy(): void {
     if (this.#left < this.watchers.size) return
     this.#left = 0
@@ -58,7 +62,7 @@ class Cohort {
     for (const watcher of this.watchers) this.#extendCover(watcher)
   }
 
-  /** Returns the watchers, each with its own position. */
+  /** Returns the watchers, after advancing each one's `first` to the cohort's position. */
   disband(): Watcher[] {
     for (const watcher of this.watchers) watcher.first = Math.max(watcher.first, this.next)
     return [...this.watchers]
@@ -87,11 +91,11 @@ class Cohort {
   }
 }
 
-/** The watchers of one store handle, either of users' keys or of locks. */
+/** Serves the watchers of one store handle. User keys and locks have separate feeds. */
 export class ChangeFeed {
   readonly #access: FeedAccess
   #live = new Cohort()
-  /** New watchers that are behind the live cohort, or outside the cover of its request. */
+  /** New watchers that are behind the live cohort, or whose prefix its request does not include. */
   #arrivals = new Cohort()
   readonly #behind: Cohort[] = []
   #isLiveNext = true
@@ -101,7 +105,7 @@ export class ChangeFeed {
 
   constructor(access: FeedAccess) {
     this.#access = access
-    // It ends with the access, which belongs to the same handle.
+    // No unsubscribe is needed, because the access belongs to the same handle and ends with it.
     access.repaired?.subscribe(() => this.#onRepair())
   }
 
@@ -109,7 +113,10 @@ export class ChangeFeed {
     return this.#watchers.size
   }
 
-  /** Emits the changes of a prefix from a revision on, in non-empty batches of whole commands. */
+  /**
+   * Emits the changes under `prefix` from revision `first` on, in non-empty batches that never
+   * split a command.
+   */
   watch(prefix: string, first: Revision): Observable<ChangeBatch> {
     return new Observable((subscriber) => {
       const watcher: Watcher = { prefix, first, subscriber }
@@ -156,7 +163,8 @@ export class ChangeFeed {
         // arrivals cannot starve the live cohort.
         this.#isLiveNext = !isLive
         this.#schedule()
-        // If the member has nothing newer, the live cohort waits from there.
+        // If the member has nothing newer, rewind the live cohort to this revision, so that both
+        // can wait together.
         if (!isLive && batch.next === cohort.next) this.#live.rewind(batch.next)
         cohort.deliver(batch)
         if (!isLive) this.#promote(cohort)
@@ -189,7 +197,8 @@ export class ChangeFeed {
     const areAlike = watchers.every(
       ({ prefix, first }) => prefix === one?.prefix && first === one.first,
     )
-    // The request may have covered watchers that have left since.
+    // Blame these watchers only if the request was exactly theirs. It may have included watchers
+    // that have since left.
     const { cover = [], next } = one?.cohort ?? {}
     const wasExact = areAlike && next === one?.first && cover.every((own) => own === one?.prefix)
     if (wasExact || !isErrorOfPart(error)) {

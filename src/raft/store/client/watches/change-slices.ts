@@ -1,6 +1,6 @@
 /**
- * Hands a very large command, such as a restore, to a watcher in slices. Decoding it in one task
- * would stall every member at the same moment, and cost the group its leader and its locks.
+ * Delivers the changes of a very large command, such as a restore, to a watcher in slices. Decoding
+ * them in one task would stall all members at once, and cause an election and lost locks.
  */
 import {
   Observable,
@@ -18,14 +18,13 @@ import type { StoreUpdate } from '../store.ts'
 
 const SLICE = 1_000
 
-/** A value that the next one may continue. */
+/** A value that may be one slice of a larger one. `continues` is set on all slices but the last. */
 export type Sliced<T> = T & { readonly continues?: true }
 
 /**
- * Returns an observer of batches that lets timers and sockets run between slices. Other batches pass
- * at once, unless they are behind one.
- *
- * @param owner gets the errors, and ends the work when it closes
+ * Returns an observer that splits large batches, and yields to the event loop between slices. Small
+ * batches pass immediately, unless slices are still queued.
+ * @param owner receives the errors; unsubscribing it stops the work
  */
 export function slicing(
   owner: Subscriber<never>,
@@ -53,7 +52,7 @@ export function slicing(
   }
 }
 
-/** Emits the slices of `slicing`. */
+/** Applies `slicing` to an Observable of batches. */
 export function inSlices(
   batches: Observable<ChangeBatch>,
   scheduler: SchedulerLike,
@@ -63,7 +62,7 @@ export function inSlices(
   )
 }
 
-/** Emits whole updates. A new state discards the slices before it. */
+/** Joins slices into whole updates. A new `state` discards any incomplete update before it. */
 export function joinSlices(updates: Observable<Sliced<StoreUpdate>>): Observable<StoreUpdate> {
   return defer(() => {
     let held: StoreChange[] = []
@@ -80,7 +79,7 @@ export function joinSlices(updates: Observable<Sliced<StoreUpdate>>): Observable
   })
 }
 
-/** Cuts only within large commands, so that ordinary writes cannot outrun a watcher. */
+/** Splits a batch only within large commands, so that ordinary writes cannot outrun a watcher. */
 function* slicesOf({ records, next }: ChangeBatch): Generator<Sliced<ChangeBatch>> {
   let start = 0
   for (let end = SLICE; end < records.length; end += SLICE) {

@@ -8,7 +8,7 @@ import type { StoreUpdate } from '../store.ts'
 /** Larger maps share their entries with the previous map instead of copying them. */
 const COPIED_MAX = 1_000
 
-/** Emits one map for each whole update. */
+/** Emits one map for each complete update. */
 export function liveMap<Value>(
   updates: Observable<Sliced<StoreUpdate<Value>>>,
 ): Observable<ReadonlyMap<string, Value>> {

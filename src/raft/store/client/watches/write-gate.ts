@@ -1,14 +1,14 @@
-/** Holds a write back until the watches subscribed before it know their first revision. */
+/** Delays a write until all watches that were subscribed to earlier know their first revision. */
 import { Observable } from 'rxjs'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 
-/** Orders calls of a store handle after earlier work, such as writes after the starts of watches. */
+/** Orders a store handle's calls after earlier work, such as a write after the start of a watch. */
 export class WriteGate {
-  /** Starting watches and held writes, oldest first. Only a write has `send`. */
+  /** The blocking work and the delayed writes, oldest first. Only a write has `send`. */
   readonly #queue = new Set<{ readonly send?: () => void }>()
   #writes = 0
 
-  /** Holds later writes until `start` has ended. */
+  /** Delays later writes until `start` has ended. */
   before<T>(start: Observable<T>): Observable<T> {
     return new Observable((subscriber) => {
       const place = {}
@@ -22,7 +22,8 @@ export class WriteGate {
   }
 
   /**
-   * @param heldMax with this many writes held, it errors with `OVERLOADED`
+   * Subscribes to `write` once the earlier blocking work has ended.
+   * @param heldMax the limit of delayed writes, beyond which it errors with `OVERLOADED`
    * @param onOrdered called at each subscription, when the write takes its place in the order
    */
   pass<T>(write: Observable<T>, heldMax: number = Infinity, onOrdered?: () => void): Observable<T> {
