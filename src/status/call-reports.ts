@@ -1,10 +1,13 @@
-/** Reports what the calls of a node have done since the previous status. */
+/** Reports a node's call statistics since its previous status. */
 import type { CallMeter, CallMeters } from '../services/flow/call-meters.ts'
 import type { Flow } from '../services/flow/flow.ts'
 import type { CallStats } from '../common/model/stats.ts'
 import type { CallReport } from './node-status.ts'
 
-/** The first report has no ended calls: it only sets the starting point. */
+/**
+ * Computes the differences between snapshots of the call meters. Calls that ended before its
+ * creation are omitted.
+ */
 export class CallReports {
   readonly #meters: CallMeters
   readonly #allowsPayloads: boolean
@@ -16,7 +19,7 @@ export class CallReports {
     this.#before = new Map(meters.list.map((meter) => [meter, meter.stats()]))
   }
 
-  /** Leaves out the names that have had no call since the previous report. */
+  /** Returns a report per service, omitting those without calls since the previous report. */
   next(hung: ReadonlyMap<CallMeter, boolean>): CallReport[] {
     return this.#meters.list.flatMap((meter) => {
       const [before, now] = [this.#before.get(meter), meter.stats()]
@@ -36,7 +39,7 @@ export class CallReports {
   }
 }
 
-/** Returns for each provider with a limit whether handlers without a caller hold all its slots. */
+/** Maps each provider with limited concurrency to whether abandoned handlers hold all its slots. */
 export function hungProviders(flow: Flow | undefined): Map<CallMeter, boolean> {
   const hung = new Map<CallMeter, boolean>()
   for (const { meter, slots } of flow?.providers.services ?? []) {

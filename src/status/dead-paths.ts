@@ -1,17 +1,20 @@
 /**
- * Finds the peers whose connection for streams and topics has failed while the main link is up.
+ * Finds dead paths: connections for streams and topics that have failed while the main link is up.
  *
- * A path recovers when it answers, or a new connection has worked for 8 s. Peers that have closed,
- * or do not use it, do not count.
+ * A path recovers when the peer answers, or a new connection has worked for 8 s. Peers that have
+ * closed, or do not use the path, are ignored.
  */
 import type { Links } from '../common/model/peer.ts'
 import type { Flow } from '../services/flow/flow.ts'
 import type { DeadPath } from './node-status.ts'
 
-/** A connection that is merely replaced is back within the 5 s of one handshake. */
+/**
+ * How long a connection must be failing to be reported. A mere reconnection is done within the 5 s
+ * of one handshake.
+ */
 const DEAD_SECONDS = 10
 
-/** @param seconds for how long a connection must have failed */
+/** @param seconds how long a connection must have been failing */
 export function deadPaths(
   flow: Flow | undefined,
   links: Links,

@@ -1,4 +1,6 @@
-/** The status of a node. It travels to dashboards, so later releases may only add optional fields. */
+/**
+ * The status of a node. It is sent to dashboards, so later releases may only add optional fields.
+ */
 import type { CallStats, CertificateStats, DeadLetterCount } from '../common/model/stats.ts'
 import type { DeadReason, Outcome } from '../common/model/dead-letter.ts'
 import type { LinkState, Peer } from '../common/model/peer.ts'
@@ -11,10 +13,10 @@ import type { LockReport, ReplicaReport, ReplicaWarning } from '../raft/replicat
 /** How often a node reports its status. */
 export const STATUS_MS = 1_000
 
-/** A queue is a backlog if its envelopes have waited for this many statuses. */
+/** The number of statuses for which envelopes must stay queued to count as a backlog. */
 export const BACKLOG_REPORTS = 3
 
-/** A tuple, because a cluster has one for each pair of nodes. */
+/** The state of one link. A compact tuple, because there is one per pair of nodes. */
 export type LinkStatus = readonly [
   pid: Pid,
   state: LinkState,
@@ -29,7 +31,7 @@ export type Backlog = readonly [pid: Pid, channel: string | null, count: number]
 /** A peer whose connection for streams and topics has failed while the main link is up. */
 export interface DeadPath {
   readonly pid: Pid
-  /** Whether the connection stands and carries nothing. Otherwise it cannot be opened. */
+  /** Whether the connection is open but carries no data. If false, it cannot be opened. */
   readonly isStalled: boolean
   readonly reason: string | undefined
   readonly ageMs: number
@@ -42,27 +44,30 @@ export interface ProcessStatus {
   readonly release: string
   readonly uptimeMs: number
   readonly rssBytes: number
-  /** The longest delay of its event loop since the previous status. */
+  /** The longest event loop delay since the previous status. */
   readonly delayMs: number
 }
 
-/** The calls of one name since the previous status. `lastError` is a payload. */
+/** The calls of one service since the previous status. `lastError` needs the `payloads` option. */
 export interface CallReport extends Pick<
   CallStats,
   'side' | 'kind' | 'name' | 'running' | 'waiting' | 'durationMs'
 > {
   readonly durations: readonly (readonly [upperMs: number, count: number])[]
-  /** The failed calls by code, without the codes of `expectErrors`. */
+  /** The failed calls by error code, except for the codes passed to `expectErrors`. */
   readonly errors: readonly (readonly [code: string, count: number])[]
   readonly lastError?: string | undefined
-  /** How long calls have been running without a result, and how long some have been waiting. */
+  /**
+   * How long calls have been running without any result. `waitingMs` is how long calls have been
+   * queued.
+   */
   readonly stuckMs?: number
   readonly waitingMs?: number
-  /** Whether handlers whose callers have left hold all slots of the provider. */
+  /** Whether handlers whose callers have left hold all of the provider's concurrency slots. */
   readonly isHung?: boolean | undefined
 }
 
-/** A sampled dead letter. `detail` and `content` are payloads. */
+/** A sampled dead letter. `detail` and `content` need the `payloads` option. */
 export interface DeadSample {
   readonly to: Pid | undefined
   readonly reason: DeadReason
@@ -72,7 +77,7 @@ export interface DeadSample {
   readonly content?: string
 }
 
-/** The first locks of a store. */
+/** A truncated list of a store's locks. */
 export interface LockList {
   readonly first: readonly LockReport[]
   readonly hasMore: boolean
@@ -83,12 +88,18 @@ export interface LockList {
 /** The fields of a replica that every release reports. */
 type Always = 'group' | 'role' | 'state' | 'term' | 'voters' | 'appliedIndex' | 'problem'
 
-/** A replica. The `problem` of one that has failed is a payload. Only a leader has `locks`. */
+/**
+ * A replica's status. If it has failed, `problem` needs the `payloads` option. Only a leader has
+ * `locks`.
+ */
 export interface ReplicaSummary
   extends Pick<ReplicaReport, Always>, Partial<Omit<ReplicaReport, Always | 'warnings'>> {
   /** The number of entries that the replica knows of and has not applied. */
   readonly lag: number
-  /** The commit index in the previous status, which predates every member's latest status. */
+  /**
+   * The commit index in the previous status. It is older than every member's latest status, so
+   * comparing with it shows no false lag.
+   */
   readonly earlierCommitIndex: number
   readonly locks: LockList | undefined
   readonly warnings?: readonly {
@@ -98,7 +109,9 @@ export interface ReplicaSummary
   }[]
 }
 
-/** One node at one moment. Counters cover all channels since its start, without dashboards. */
+/**
+ * A snapshot of one node. Counters cover all channels since its start, excluding dashboard traffic.
+ */
 export interface NodeStatus {
   /** The time of the status, on the node's monotonic clock. */
   readonly atMs: number
@@ -114,31 +127,34 @@ export interface NodeStatus {
   /** Samples of the dead letters since the previous status. */
   readonly deadLetters: readonly DeadSample[]
   readonly replicas: readonly ReplicaSummary[]
-  /** Names are `stream ticks`, `request price` or, in NestJS, `event orders/created`. */
+  /**
+   * The running handlers per service, named like `stream ticks`, `request price` or, in NestJS,
+   * `event orders/created`.
+   */
   readonly services: readonly (readonly [name: string, running: number])[]
   /** The time since the previous status. */
   readonly periodMs?: number
   readonly process?: ProcessStatus
   readonly calls?: readonly CallReport[]
   readonly backlogs?: readonly Backlog[]
-  /** Dead letters that are a loss: neither expired nor cancelled, nor messages of a group. */
+  /** The number of dead letters, excluding expired and cancelled envelopes and Raft traffic. */
   readonly lost?: number
-  /** Dead letters of the application that have expired. */
+  /** The number of the application's envelopes that have expired. */
   readonly expired?: number
-  /** How long the process has stalled. */
+  /** The total time that the process has stalled. */
   readonly lagMs?: number
   readonly tallies?: readonly TallyReport[]
   readonly jobs?: readonly JobReport[] | undefined
   readonly missing?: readonly MissingMember[] | undefined
   readonly lookUp?: LookUpFailure | undefined
-  /** Why the node cannot use all entries of a source of its peers, or a whole config file. */
+  /** Why the node ignores some discovered peers, or its whole config file. */
   readonly unusable?:
     | { readonly reason: string; readonly needsRestart: boolean; readonly isFile?: boolean }
     | undefined
   readonly deadPaths?: readonly DeadPath[]
-  /** Messages of topics that publishers have dropped for this node. */
+  /** The number of topic messages for this node that publishers have dropped. */
   readonly missed?: number
-  /** The pids that a second process has claimed since the previous status, and where if known. */
+  /** The duplicate pids detected since the previous status, with their endpoints if known. */
   readonly claims?: readonly (readonly [pid: Pid, endpoints: readonly string[]])[]
   readonly certificate?:
     (Omit<CertificateStats, 'reloadError'> & { readonly hasReloadFailed: boolean }) | undefined

@@ -1,4 +1,4 @@
-/** Values as text of a bounded length. */
+/** Formats values as text of bounded length. */
 import { inspect } from 'node:util'
 import { messageOf } from '../common/base/thrown-text.ts'
 
@@ -12,7 +12,7 @@ export function preview(value: unknown, length: number): string {
   }
 }
 
-/** Cuts a text, and leaves it encodable. */
+/** Truncates a text, without leaving a lone surrogate that could not be encoded. */
 export function shorten(text: string, length: number): string {
   return (text.length > length ? `${text.slice(0, length)}…` : text).toWellFormed()
 }

@@ -18,7 +18,7 @@ import { shorten } from './preview.ts'
 import type { LinkStatus, NodeStatus, ReplicaSummary } from './node-status.ts'
 
 const TEXT_MAX = 1_000
-/** The page shows the totals of these tallies. Of the others, only a running episode matters. */
+/** The counters whose totals the dashboard shows. Others are sent only during a burst. */
 const TOTALS = new Set<TallyType>([
   'published',
   'heard',
@@ -29,7 +29,7 @@ const TOTALS = new Set<TallyType>([
   'job-failed',
 ])
 
-/** Each status has the calls since the one before it. */
+/** Reads successive statuses of a node. Each covers the calls since the previous one. */
 export class StatusReader {
   readonly #node: ClusterNode
   readonly #flow: Flow
@@ -54,7 +54,7 @@ export class StatusReader {
     const services = servicesOf(node) as NodeServices
     const stats = node.stats()
     const all = [stats, ...(stats.channels?.values() ?? [])]
-    // Dashboards that have left stay in the set, or their traffic would appear all at once.
+    // Never remove a dashboard from the set, or its past traffic would suddenly be counted.
     for (const pid of services.watchers.keys()) this.#dashboards.add(pid)
     const own = [...this.#dashboards].map((pid) =>
       stats.channels?.get(FLOW_CHANNEL)?.peers.get(pid),
@@ -65,7 +65,7 @@ export class StatusReader {
     const periodMs = atMs - this.#reportedMs
     this.#reportedMs = atMs
     const { certificate } = stats
-    // What waits for a connection that has failed says nothing about its consumer.
+    // Ignore backlogs behind a failed connection, which do not indicate a slow consumer.
     const failing = new Set(deadPaths(this.#flow, node.links.value, 1).map(({ pid }) => pid))
     return {
       ...presentOf(node, this.#allowsPayloads, all),
@@ -102,7 +102,7 @@ export class StatusReader {
 /**
  * Returns the fields of a status that need no history and are cheap to read.
  *
- * @param all the counters of the node and its channels, for the figures of its links
+ * @param all the counters of the node and its channels, for the link statistics
  */
 export function presentOf(
   node: ClusterNode,
@@ -132,7 +132,7 @@ export function presentOf(
   }
 }
 
-/** Groups repeat their messages, so their dead letters are no loss. */
+/** Counts dead letters. Raft channels are skipped, because Raft resends its messages. */
 function deadOf(stats: Stats, counts: (reason: DeadReason) => boolean): number {
   const channels = [...(stats.channels ?? [])].filter(([name]) => !isGroupChannel(name))
   const all = [stats, ...channels.map(([, one]) => one)].flatMap((one) => one.deadLetters)
@@ -142,7 +142,7 @@ function deadOf(stats: Stats, counts: (reason: DeadReason) => boolean): number {
 function replicasOf(node: ClusterNode, allowsPayloads: boolean): ReplicaSummary[] {
   return replicaReports(node).map((report) => {
     const { state, commitIndex, appliedIndex, commitLag } = report
-    // Only the errors of a replica and of a snapshot can quote a command or the state.
+    // Hide replica and snapshot errors unless payloads are allowed: only they can quote user data.
     const isShown = allowsPayloads || state !== 'failed'
     const problem = isShown && report.problem ? shorten(report.problem, TEXT_MAX) : undefined
     const warnings = report.warnings.map(({ problem: text, ...warning }) =>
@@ -159,7 +159,7 @@ function sum(values: readonly (number | undefined)[]): number {
   return values.reduce((total: number, value = 0) => total + value, 0)
 }
 
-/** A queue is a backlog if it still holds envelopes that it held some reports ago. */
+/** Detects backlogs: queues that still hold envelopes from `BACKLOG_REPORTS` reports ago. */
 class Backlogs {
   /** The counters at the last few reports, oldest first. */
   readonly #earlier: Stats[] = []

@@ -1,11 +1,11 @@
-/** Why a node does not follow a source of its peers, for its status and its metrics. */
+/** Explains why a node ignores discovered peers or its config file, for its status and metrics. */
 import { servicesOf } from '../common/ports/node-services.ts'
 import type { NodeStatus } from './node-status.ts'
 import { shorten } from './preview.ts'
 
 const TEXT_MAX = 1_000
 
-/** Returns undefined while the node uses all that its sources say. */
+/** Returns undefined if the node can use every entry from its peer sources. */
 export function unusablePeersOf(node: object): NodeStatus['unusable'] {
   const discovering = servicesOf(node)?.peers.discovering
   const [ofFile] = discovering?.invalidFiles.values() ?? []
