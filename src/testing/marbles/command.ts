@@ -1,4 +1,4 @@
-/** Types of the commands that a marble test can name in its second line. */
+/** Types of the commands that a marble test can invoke on its second line. */
 import type { Observable } from 'rxjs'
 import type { MarbleContext } from './context.ts'
 import type { MarblePart, MarbleTest } from './marble-test.ts'

@@ -7,7 +7,7 @@ import type { Envelope } from '../../common/model/envelope.ts'
 import { type MarbleDrawing, renderDrawing } from './drawing.ts'
 import { SOURCE_ERROR, errorOf, defaultNotation, valueOf } from './values.ts'
 
-/** The frames of a subscription to a lane, as in RxJS's TestScheduler. */
+/** The frames at which a subscription to a lane began and ended, as in RxJS's TestScheduler. */
 export interface SubscriptionLog {
   readonly subscribedFrame: number
   readonly unsubscribedFrame: number
@@ -45,9 +45,9 @@ export interface MarbleContext {
   number(key: string): number | undefined
 }
 
-/** A context that also records what the command used. */
+/** A context that also records which lanes, arguments and options the command used. */
 export interface TrackedContext extends MarbleContext {
-  /** Every letter above the line with its value. */
+  /** Every letter of the test's input, with its value. */
   readonly labelledValues: readonly (readonly [letter: string, value: unknown])[]
   /** The subscriptions to each lane. */
   readonly subscriptions: ReadonlyMap<string, readonly SubscriptionLog[]>
@@ -55,14 +55,17 @@ export interface TrackedContext extends MarbleContext {
   unused(): readonly string[]
 }
 
-/** Subscriber lanes, which mark the subscription of a result, and the lane of that result. */
+/**
+ * Maps each subscriber lane, which marks when to subscribe to the result, to the output lane that
+ * shows what that subscriber receives.
+ */
 export const RESULT_LANES: Readonly<Record<string, string>> = {
   subscribe: 'result',
   second: 'result2',
   third: 'result3',
 }
 
-/** Creates the lanes of a test on a scheduler. */
+/** Creates a test's context, with its input lanes as observables on `scheduler`. */
 export function createContext(test: MarbleTest, scheduler: TestScheduler): TrackedContext {
   const { given, call } = test
   const definitions = new Map(given.definitions.map(({ letter, value }) => [letter, value]))
@@ -97,7 +100,7 @@ export function createContext(test: MarbleTest, scheduler: TestScheduler): Track
     const failure = ofLane ?? given.failures.find((failure) => failure.lane === undefined)
     return failure === undefined ? SOURCE_ERROR : errorOf(failure.error)
   }
-  // Created in the order of the file, which decides between marks of the same frame.
+  // Create the lanes in file order, which determines the order of marks in the same frame.
   const hotLanes = new Map(
     given.lanes
       .filter((lane) => !(lane.name in RESULT_LANES))

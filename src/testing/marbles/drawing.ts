@@ -1,4 +1,4 @@
-/** Drawings: the marks of one lane in virtual time, and their text form. */
+/** Parses and renders drawings. A drawing is the marble string of one lane, such as `--a--|`. */
 import { ClusterError, nameErrors } from '../../common/model/cluster-error.ts'
 
 /** One mark on a lane. A frame lasts one millisecond, unless the command sets `tick=`. */
@@ -24,10 +24,10 @@ const LETTER = /^[A-Za-z]$/
 
 const ADVICE = 'space the input events further apart, or use a smaller tick'
 
-/** At least this many idle frames are written as a time (`20ms`) instead of dashes. */
+/** Minimum number of idle frames that are written as a time (`20ms`) instead of dashes. */
 export const LONG_IDLE_FRAMES = 20
 
-/** Reports an invalid drawing (`INVALID_ARGUMENT`); the caller adds its position. */
+/** The error for an invalid drawing (`INVALID_ARGUMENT`). The caller adds the file and line. */
 export class DrawingError extends ClusterError {
   constructor(problem: string) {
     super('INVALID_ARGUMENT', problem)
@@ -41,7 +41,7 @@ nameErrors(DrawingError, 'DrawingError')
  *
  * @param text dashes, letters, signs, groups `(ab)` and times ` 10ms `; a space takes no time
  * @param tickMs the duration of a frame in milliseconds
- * @param values `any` lets every other character stand for a value, as RxJS does
+ * @param values with `any`, every character without a special meaning is a value, as in RxJS
  * @throws DrawingError
  */
 export function parseDrawing(
@@ -86,9 +86,9 @@ export function parseDrawing(
 }
 
 /**
- * Writes a drawing so that `parseDrawing` reads it back.
+ * Renders a drawing as text that `parseDrawing` can read back.
  *
- * @param longIdleFrames at least this many idle frames are written as a time
+ * @param longIdleFrames the minimum number of idle frames that are written as a time
  * @param tickMs the duration of a frame in milliseconds
  * @throws DrawingError if a mark cannot be drawn at its frame
  */
@@ -118,7 +118,10 @@ export function renderDrawing(
   return text.trim()
 }
 
-/** Returns the shortest time in a drawing, in milliseconds; infinity if it contains none. */
+/**
+ * Returns the shortest time (such as `10ms`) in a drawing, in milliseconds, or Infinity if it has
+ * none.
+ */
 export function shortestTime(text: string): number {
   const times = text.matchAll(/(?<=^| )([0-9.]+)(ms|s|m)(?= |$)/g)
   return Math.min(...[...times].map((time) => Number(time[1]) * (UNITS[time[2] ?? ''] ?? 1)))

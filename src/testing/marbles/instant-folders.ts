@@ -1,4 +1,4 @@
-/** The folders of a node of `testNodes`. */
+/** Simulated data folders for the nodes of `testNodes`. */
 import type { Random } from '../../common/base/seeded-random.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Files } from '../../common/ports/files.ts'
@@ -9,7 +9,7 @@ import { SimFolders } from '../simulation/disk/sim-folders.ts'
 import { runWork } from '../simulation/time/virtual-clock.ts'
 import type { NodeTime } from './node-time.ts'
 
-/** Returns the folder for each path, on a disk whose calls take no time, like the messages. */
+/** Returns a function that maps a path to a folder on a simulated disk without latency. */
 export function instantFolders(pid: Pid, time: NodeTime, random: Random): (path: string) => Files {
   const clock: DiskClock = { nowMs: 0, at: (_, work) => time.at(time.nowMs, work) }
   const calls = new DiskCalls({ receive: runWork }, clock, new SimDisk(clock, random))

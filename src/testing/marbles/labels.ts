@@ -1,4 +1,4 @@
-/** Labels: assigns letters to the values of a result. */
+/** Assigns letters to the values in a marble test's output. */
 import { type MarbleDefinition, type MarblePart, marbleProblem } from './marble-test.ts'
 import { isObservable } from 'rxjs'
 import { type MarbleNotation, renderNotation } from './notation.ts'
@@ -10,23 +10,23 @@ const LETTER_ORDER = 'pqrstuvwxyzabcdefghijklmnoPQRSTUVWXYZABCDEFGHIJKLMNO'
 /** Assigns letters to values, in the order of the calls. */
 export interface Labels {
   /**
-   * Returns the letter of a value; a new value gets a free letter.
-   *
-   * @param preferred used if it is free
+   * Returns the letter of a value. A new value gets an unused letter.
+   * @param preferred the letter to use if it is unused
    */
   of(value: unknown, preferred?: string): string
-  /** The new letters, in order of their first use. */
+  /** The newly assigned letters, in order of first use. */
   readonly assigned: readonly MarbleDefinition[]
 }
 
 /**
- * Keeps the letters above the line, and those below it whose value still occurs.
+ * Creates the letter assignment for a test's output. A value keeps the letter that it has in the
+ * input, or in the previous expected output.
  *
- * A new letter is the capital of the letter with the same message if that is free. Otherwise it is
- * the first free one from p on.
- *
- * @param labelledValues the letters above the line with their values; several may have one value
- * @param previous the current definitions below the line
+ * A new value gets the capital of the input letter with the same message, if that is unused.
+ * Otherwise it gets the first unused letter from `p` on.
+ * @param labelledValues the input letters with their values. Several letters may have the same
+ *   value
+ * @param previous the definitions in the current expected output
  */
 export function assignLabels(
   labelledValues: readonly (readonly [letter: string, value: unknown])[],
@@ -78,10 +78,10 @@ export function assignLabels(
 }
 
 /**
- * Renders twice, so that letters below the line which are no longer used become free.
- *
- * @param previous the current definitions below the line
- * @param render renders the part below the line, with these definitions to begin with
+ * Renders the output twice. The first pass finds the previous definitions that are no longer used,
+ * so that the second can reuse their letters.
+ * @param previous the definitions in the current expected output
+ * @param render renders the output, keeping the letters of the given definitions
  */
 export function assignTwice(
   previous: readonly MarbleDefinition[],
@@ -91,7 +91,7 @@ export function assignTwice(
   return render(previous.filter((definition) => used.has(renderDefinition(definition))))
 }
 
-/** Returns equal texts for equal values: keys are sorted, and a `msgId` is always included. */
+/** Returns a canonical text for a value, with sorted keys, and with the `msgId` of an envelope. */
 function identityText(value: unknown): string {
   return canonicalText(notationOf(value))
 }
@@ -103,14 +103,17 @@ function canonicalText(notation: MarbleNotation): string {
   return renderNotation({ ...sorted, headers: withSortedKeys(sorted.headers) })
 }
 
-/** An envelope matches with the `msgId` of its letter, and as it is written. */
+/**
+ * Returns the texts that a definition matches: with the `msgId` that its letter implies, and as
+ * written.
+ */
 function textsFor(letter: string, value: MarbleNotation): readonly string[] {
   return value.kind === 'literal'
     ? [value.text]
     : [identityText(valueOf(letter, value)), canonicalText(value)]
 }
 
-/** Leaves out a `msgId` that the letter implies. */
+/** Omits a `msgId` that the letter implies. */
 function withoutImpliedId(letter: string, notation: MarbleNotation): MarbleNotation {
   if (notation.kind !== 'envelope' || notation.as !== letter) return notation
   const { as: _as, ...rest } = notation

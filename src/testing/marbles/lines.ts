@@ -1,7 +1,9 @@
-/** Splits a marble file into lines, however an editor or a web page has stored it. */
+/**
+ * Splits a marble file into lines, and normalizes white space that editors or web pages may add.
+ */
 import { LINE_END } from '../../common/base/text-position.ts'
 
-/** The file that was split last. Each of its tests asks for its lines again. */
+/** Caches the last file that was split, because each of its tests asks for the lines again. */
 let latest: { readonly text: string; readonly lines: readonly string[] } | undefined
 
 /** Returns the lines without a byte order mark, indentation and trailing white space. */
@@ -17,7 +19,7 @@ export function marbleLines(text: string): readonly string[] {
   return lines
 }
 
-/** Replaces no-break spaces in the syntax. Titles, errors, comments and strings keep theirs. */
+/** Replaces no-break spaces with plain spaces, except in titles, errors, comments and strings. */
 export function withPlainSpaces(line: string): string {
   if (line.startsWith('//')) return line
   if (line.startsWith('#'))

@@ -1,12 +1,15 @@
 /**
- * Reports a `flush` of a `TestScheduler` that may never end. A flush blocks its thread, so neither
- * a test runner's timeout nor a process warning would get a turn.
+ * Warns on stderr when a `TestScheduler`'s `flush` may never end. A flush blocks the thread, so
+ * neither a test runner's timeout nor a process warning could fire.
  */
 import { writeSync } from 'node:fs'
 import type { TestScheduler } from 'rxjs/testing'
 import { runtime } from '../../common/runtime/runtime.ts'
 
-/** Far longer than an ordinary marble test, and below the 5 s that Vitest and Jest allow one. */
+/**
+ * How long a flush may run before the warning. Far longer than an ordinary marble test, and below
+ * the 5 s timeout of Vitest and Jest.
+ */
 const LONG_MS = 3_000
 const TIMER =
   'a timer of the test is still running. If it is endless, unsubscribe with ' +
@@ -16,10 +19,10 @@ const MESSAGES =
   'the nodes are still sending in that frame. Messages take no time, so end an endless exchange ' +
   'with take, or use simulate'
 
-/** Watches the flushes of one scheduler. It throws nothing, because a long test may be finite. */
+/** Monitors the flushes of one scheduler. It only warns, because a long test may still finish. */
 export class LongFlush {
   readonly #scheduler: TestScheduler
-  /** Whether a flush is running, and has not been reported. */
+  /** Whether a flush is running and has not been reported yet. */
   #isWatching = false
   /** The real time at which the scheduler's current action began. */
   #actionMs = 0
@@ -28,13 +31,17 @@ export class LongFlush {
     this.#scheduler = scheduler
   }
 
-  /** @param wakeUps the scheduler's actions that belong to nodes, which end by themselves */
+  /**
+   * @param wakeUps the scheduler actions that run the nodes. They stop by themselves, so they do
+   *   not indicate an endless timer
+   */
   watch(flush: () => void, wakeUps: WeakSet<object>): void {
     const { actions } = this.#scheduler
-    // Another call of `testNodes` is watching this flush.
+    // Just flush if another `testNodes` call is already monitoring this flush.
     if (Object.hasOwn(actions, 'shift')) return flush()
     const startMs = (this.#actionMs = runtime.nowMs())
-    // `flush` has no hook, but takes each action with `shift`, also one that reschedules itself.
+    // Intercept `shift`, since `flush` has no hook. It dequeues every action that way, even one
+    // that reschedules itself.
     const shift = (): unknown => {
       const action = Array.prototype.shift.call(actions)
       this.#actionMs = runtime.nowMs()
@@ -51,7 +58,10 @@ export class LongFlush {
     }
   }
 
-  /** Call it whenever the nodes get more work: an endless exchange never leaves its action. */
+  /**
+   * Call this whenever the nodes get more work. An endless exchange of messages stays within one
+   * scheduler action, so `watch` alone would miss it.
+   */
   noteWork(): void {
     this.#check(this.#actionMs, MESSAGES)
   }

@@ -67,7 +67,7 @@ export interface LocatedMarbleTest {
   readonly range: SourceRange
 }
 
-/** Accepts marble tests, as `parseMarbleTests` returns them. */
+/** The validation rule for a marble test, as returned by `parseMarbleTests`. */
 export const A_MARBLE_TEST: Rule = {
   expected: 'a marble test',
   accepts: (value) => {
@@ -78,7 +78,7 @@ export const A_MARBLE_TEST: Rule = {
 }
 
 /**
- * Returns the duration of one character, in milliseconds: `tick=100ms` of the command, or 1.
+ * Returns the duration of one frame in milliseconds: the command's `tick=` option, or 1.
  *
  * @throws ClusterError `INVALID_ARGUMENT` if the option is not a positive duration
  */
@@ -90,7 +90,7 @@ export function tickMsOf({ options: { tick } }: MarbleCall): number {
   throw marbleProblem(`"tick=${tick}" is not a duration: write tick=10ms or tick=1s`)
 }
 
-/** Creates the error of an invalid marble test; `runMarbleTests` adds its position. */
+/** Creates the error for an invalid marble test. The runner adds the file and line. */
 export function marbleProblem(problem: string): ClusterError {
   return new ClusterError('INVALID_ARGUMENT', problem)
 }
@@ -107,5 +107,7 @@ export class MarbleTestError extends ClusterError {
 
 nameErrors(MarbleTestError, 'MarbleTestError')
 
-/** The tests whose expected output is being replaced, and so must not end their run. */
+/**
+ * The tests whose expected output is being rewritten. That output must not limit how long they run.
+ */
 export const REWRITTEN: WeakSet<MarbleTest> = new WeakSet()

@@ -5,17 +5,22 @@ import { type Timer, VirtualClock, type Work } from '../simulation/time/virtual-
 import { type HandlerObserver, handlers } from '../../common/ports/handler-observer.ts'
 import { LongFlush } from './long-flush.ts'
 
-/** Longer than a node takes to close. */
+/** The virtual time given to closing nodes, which is more than they need. */
 const CLOSE_MS = 20_000
-/** Far more batches of `asapScheduler` than a closing needs. Only an endless loop reaches it. */
+/**
+ * Maximum number of `asapScheduler` batches to run after closing. Only an endless loop reaches it.
+ */
 const ASAP_BATCHES_MAX = 100
 
-/** The actions by which nodes get their turns. All others are the test's. */
+/**
+ * The scheduler actions that run the nodes' timers, called wake-ups. All other actions are the
+ * test's.
+ */
 const WAKE_UPS = new WeakSet<object>()
 
 /**
- * The timers of the nodes. They have a queue of their own, because `flush` ends only once the
- * scheduler's is empty, and heartbeats never end.
+ * The nodes' timers. They have their own queue, because heartbeats never end, and `flush` returns
+ * only once the scheduler's queue is empty.
  */
 export class NodeTime {
   readonly #observer: HandlerObserver
@@ -25,7 +30,10 @@ export class NodeTime {
   readonly #clock = new VirtualClock()
   readonly #microtasks: (() => void)[] = []
   readonly #wakeUps = new Map<number, Subscription>()
-  /** The times of the wake-ups that were not scheduled, because the scheduler was idle. */
+  /**
+   * The times of the wake-ups that were cancelled because they fall more than `idleMs` after the
+   * test's last action.
+   */
   readonly #suspended = new Set<number>()
   #busyMs: number
   #isRunning = false
@@ -70,13 +78,12 @@ export class NodeTime {
     }
   }
 
-  /** Runs a `flush` of the scheduler. */
   runFlush(flush: () => void): void {
     this.resume()
     this.#longFlush.watch(flush, WAKE_UPS)
   }
 
-  /** A test may call `flush` and then go on. */
+  /** Reschedules the suspended wake-ups, because a test may continue after a `flush`. */
   resume(): void {
     this.#busyMs = this.nowMs
     const times = [...this.#suspended]
@@ -84,7 +91,9 @@ export class NodeTime {
     for (const atMs of times) this.#wakeAt(atMs)
   }
 
-  /** Runs the rest without the scheduler, whose assertions are over. */
+  /**
+   * Closes the nodes after the assertions, and runs their remaining timers without the scheduler.
+   */
   end(close: () => void): void {
     const { actions } = this.#scheduler
     const isInRun = Reflect.get(this.#scheduler, 'runMode') === true
@@ -94,7 +103,8 @@ export class NodeTime {
     close()
     this.runDue(this.nowMs + CLOSE_MS)
     if (isInRun) finishAsapWork()
-    // Cancels wake-ups and what the closing has scheduled, such as an unhandled `CLOSED` error.
+    // Cancel the wake-ups, and whatever the close has scheduled, such as an unhandled `CLOSED`
+    // error.
     for (const action of [...actions])
       if (!others.has(action) || WAKE_UPS.has(action)) action.unsubscribe()
   }
@@ -107,11 +117,14 @@ export class NodeTime {
     this.#wakeUps.set(atMs, action)
   }
 
-  /** Messages from one action of the test arrive before its next action, as with a Subject. */
+  /**
+   * Makes a wake-up the next action. Messages sent by one action of the test then arrive before its
+   * next action, as with a Subject.
+   */
   #moveToFront(wakeUp: Subscription | undefined): void {
     const actions: Subscription[] = this.#scheduler.actions
     if (wakeUp === undefined || actions[0] === wakeUp) return
-    // The scheduler sorts the actions of one frame by this field.
+    // The scheduler orders the actions within a frame by `index`.
     Object.assign(wakeUp, { index: -1 })
     actions.unshift(...actions.splice(actions.indexOf(wakeUp), 1))
   }
@@ -132,8 +145,8 @@ export class NodeTime {
 }
 
 /**
- * In `run`, `asapScheduler` waits for a `flush`, and none follows the closing. Work that stayed in
- * its queue would block that scheduler for the rest of the process.
+ * Drains `asapScheduler`. Inside `run`, it waits for a `flush`, but none follows the close.
+ * Leftover work would block that scheduler for the rest of the process.
  */
 function finishAsapWork(): void {
   const { actions } = asapScheduler

@@ -45,7 +45,7 @@ export type MarbleNotation =
   /** Text that is not JSON, such as `a stream of 2`, a fault, or a node action. */
   | { readonly kind: 'literal'; readonly text: string }
 
-/** The message or the error of an envelope, and its headers. */
+/** The notation of an envelope's message or error, and its headers. */
 export type ContentNotation = Pick<
   Extract<MarbleNotation, { kind: 'envelope' }>,
   'json' | 'isError' | 'headers'
@@ -57,7 +57,7 @@ const ERROR = 'error '
 const WITH = ' with '
 const TAIL = /^(.*?)(?: re ([A-Za-z]|\d+))?(?: ttl (\d+))?$/s
 
-/** Parses a value; JSON is normalized, and any other text becomes a literal. */
+/** Parses a value. JSON is normalized, and unrecognized text becomes a literal. */
 export function parseNotation(text: string): MarbleNotation {
   const envelope = ENVELOPE.exec(text)
   if (envelope !== null) {
@@ -90,7 +90,7 @@ export function parseNotation(text: string): MarbleNotation {
   return json === undefined ? { kind: 'literal', text } : { kind: 'json', json }
 }
 
-/** Writes a value so that `parseNotation` reads it back. */
+/** Renders a value as text that `parseNotation` can read back. */
 export function renderNotation(value: MarbleNotation): string {
   switch (value.kind) {
     case 'envelope': {
@@ -111,7 +111,7 @@ export function renderNotation(value: MarbleNotation): string {
   }
 }
 
-/** Writes the message or the error, and the headers. */
+/** Renders an envelope's message or error, and its headers. */
 export function renderContent({ json, isError, headers }: ContentNotation): string {
   const body = isError === true ? `error ${json}` : json
   return headers === undefined ? body : `${body}${WITH}${headers}`
@@ -143,7 +143,8 @@ function contentOf(text: string): ContentNotation | undefined {
   const error = isError ? { isError } : {}
   const whole = jsonOf(body)
   if (whole !== undefined) return { json: whole, ...error }
-  // The words may stand in a message, too: at most one place has JSON on both sides.
+  // Try each ` with `, since the word may also occur inside the message. At most one occurrence has
+  // valid JSON on both sides.
   for (let at = body.indexOf(WITH); at >= 0; at = body.indexOf(WITH, at + 1)) {
     const json = jsonOf(body.slice(0, at))
     const headers = headersOf(body.slice(at + WITH.length))

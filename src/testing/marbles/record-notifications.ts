@@ -12,20 +12,20 @@ export type RecordedNotification =
 /** The recorded notifications of one observable. */
 export interface NotificationLog {
   readonly notifications: readonly RecordedNotification[]
-  /** The frame of the unsubscription, or infinity. */
+  /** The frame at which the recording unsubscribes, or Infinity. */
   readonly until: number
-  /** The logs of the observables that it emitted, in order. */
+  /** The logs of the inner observables that were emitted, in order. */
   readonly inner: ReadonlyMap<Observable<unknown>, NotificationLog>
 }
 
-/** A result with more notifications is treated as endless. */
+/** An observable that exceeds this number of notifications is treated as endless. */
 const NOTIFICATIONS_MAX = 500
 
 /**
  * Records an observable between two frames.
  *
- * @param from the frame of the subscription
- * @param until the frame of the unsubscription; infinity for none
+ * @param from the frame at which to subscribe
+ * @param until the frame at which to unsubscribe, or Infinity
  */
 export function recordNotifications(
   scheduler: TestScheduler,

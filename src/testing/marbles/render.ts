@@ -1,4 +1,4 @@
-/** Writes marble tests as text, with aligned lanes, so that they can be parsed back. */
+/** Renders marble tests as parsable text, with aligned lanes. */
 import { escapeText } from '../../common/base/escape-text.ts'
 import { LONG_IDLE_FRAMES, renderDrawing } from './drawing.ts'
 import { renderNotation } from './notation.ts'
@@ -15,13 +15,13 @@ import type {
 export interface Layout {
   /** The column where drawings begin. */
   readonly column: number
-  /** At least this many idle frames are written as a time. */
+  /** Minimum number of idle frames that are written as a time instead of dashes. */
   readonly longIdleFrames: number
   /** The duration of a frame in milliseconds. Default: 1. */
   readonly tickMs?: number
 }
 
-/** Writes a marble test, without a line break at its end. */
+/** Renders a marble test, without a trailing line break. */
 export function renderMarbleTest(test: MarbleTest): string {
   const lanes = [...test.given.lanes, ...test.expected.lanes]
   const column = columnFor(lanes.map((lane) => lane.name))
@@ -36,7 +36,7 @@ export function renderMarbleTest(test: MarbleTest): string {
   ].join('\n')
 }
 
-/** Writes the lines above or below `----`: lanes, values and errors. */
+/** Renders the lines above or below `----`: lanes, values and errors. */
 export function renderPart(part: MarblePart, layout: Layout): readonly string[] {
   return [
     ...part.lanes.map((lane) => renderLane(lane, layout)),
@@ -45,22 +45,22 @@ export function renderPart(part: MarblePart, layout: Layout): readonly string[] 
       const text = error.trim() === '' ? JSON.stringify(error) : error
       return lane === undefined ? `# = ${text}` : `# in ${lane} = ${text}`
     }),
-    // A parser splits at line ends, and trims each line.
+    // Escape line breaks and trim, because the parser splits the text into lines and trims each.
   ].map((line) => line.replace(/[\r\n]/g, escapeText).trimEnd())
 }
 
-/** Writes the name and the drawing of a lane. */
+/** Renders a lane's name and drawing. */
 export function renderLane(lane: MarbleLane, layout: Layout): string {
   const drawing = renderDrawing(lane.drawing, layout.longIdleFrames, layout.tickMs)
   return `${lane.name.padEnd(layout.column)}${drawing}`.trimEnd()
 }
 
-/** Writes the definition of a letter. */
+/** Renders the definition of a letter. */
 export function renderDefinition({ letter, value }: MarbleDefinition): string {
   return `${letter} = ${renderNotation(value)}`
 }
 
-/** Writes a command line: arguments first, then options. */
+/** Renders a command line: arguments first, then options. */
 export function renderCall(call: MarbleCall): string {
   const options = Object.entries(call.options).map(([key, value]) => `${key}=${value}`)
   return [call.name, ...call.args, ...options].join(' ')

@@ -94,7 +94,7 @@ export function compareMarbleTest(
   try {
     const actual = renderPart(output, layout)
     const expected = lines.slice(separatorLine, lastLine)
-    // How far a drawing stands from its name means nothing, nor how its times are spelled.
+    // Normalize the expected lanes, so that alignment and the spelling of times are ignored.
     const comparable = expected.map((line, at) => {
       const lane = located.test.expected.lanes.find(({ name }) => isLane(line, name))
       if (
@@ -104,7 +104,8 @@ export function compareMarbleTest(
         return align(line, lane?.name)
       return renderLane(lane, layout)
     })
-    // An error's line break may be written as `\n`, or as the end of a line.
+    // Join with a literal `\n`, so that a line break in an error matches whether it is escaped or
+    // not.
     const same = comparable.join('\\n') === actual.map(withPlainSpaces).join('\\n')
     const difference = same
       ? {}
@@ -160,7 +161,7 @@ export function rewriteMarbleTests(
 ): string {
   checkFile('rewriteMarbleTests', text, path, commands)
   const lines = text.split(LINE_END)
-  /** The finished parts of the file, from its end. */
+  /** The rewritten parts of the file, in reverse order. */
   const parts: string[][] = []
   for (const located of parseMarbleTests(text, path).toReversed()) {
     REWRITTEN.add(located.test)
@@ -190,7 +191,7 @@ function withoutFirstWord(line: string): string {
 }
 
 /**
- * Returns two columns, with a mark at the end of each line that differs.
+ * Formats the expected and actual lines in two columns, and marks each row that differs.
  *
  * @param expected the lines of the file
  * @param actual the lines of the run

@@ -20,10 +20,10 @@ import { ignoringSpareTurn } from './spare-turns.ts'
 import { errorTextOf } from './values.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
 
-/** A test with shorter lanes ends at this frame, so that an endless timer does not run forever. */
+/** The frame at which a test ends, unless its lanes are longer. This stops endless timers. */
 const LAST_FRAME = 100_000
 
-/** Lanes that the mailbox of a command keeps subscribed. */
+/** Lanes that a command's mailbox stays subscribed to, so they are exempt from the leak check. */
 const MAILBOX_LANES = new Set(['peers', 'links', 'receipts'])
 
 interface NamedLog {
@@ -34,9 +34,9 @@ interface NamedLog {
 /**
  * Runs a marble test.
  *
- * @param located the marble test and its position, which errors name
+ * @param located the marble test and its position, for error messages
  * @param commands the known commands
- * @returns the part below the line
+ * @returns the actual output, as the part below `----`
  * @throws MarbleTestError if the command is unknown, fails, or does not use all lanes and arguments
  */
 export function runMarbleTest(
@@ -74,7 +74,8 @@ function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePar
     scheduler.maxFrames = lastFrameOf(test)
     context = createContext(test, scheduler)
     const { result, lanes = {} } = command.build(context)
-    // Further lanes first: a subscription of the result at frame 0 may emit into them at once.
+    // Subscribe to the extra lanes first, because subscribing to the result at frame 0 may make
+    // them emit at once.
     const sideLogs = Object.entries(lanes).map(([name, lane]: [string, Observable<unknown>]) => ({
       name,
       log: recordNotifications(scheduler, lane, 0, Infinity),
@@ -99,8 +100,9 @@ function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePar
 }
 
 /**
- * A late input gets as much time for its effects as a first one. Of an expected lane only the marks
- * count, because its length is derived from the others.
+ * Returns the frame at which to stop a test. An input after `LAST_FRAME` gets another `LAST_FRAME`
+ * frames for its effects. For expected lanes, only the last mark matters, because their length is
+ * derived from the other lanes.
  */
 function lastFrameOf({ given, expected }: MarbleTest): number {
   const inputFrame = Math.max(...given.lanes.map(({ drawing }) => drawing.marks.at(-1)?.frame ?? 0))
@@ -183,7 +185,9 @@ function hasEnded({ notifications }: Pick<NotificationLog, 'notifications'>): bo
   return last !== undefined && last.kind !== 'next'
 }
 
-/** Returns the subscriptions of those input lanes that are named below the line, too. */
+/**
+ * Returns lanes that show the subscriptions to each input lane that the expected output also lists.
+ */
 function subscriptionLanes(
   test: MarbleTest,
   context: TrackedContext,

@@ -1,14 +1,15 @@
-/** Works around a fault in the run mode of RxJS 7's `TestScheduler`. */
+/** Works around a bug in the run mode of RxJS 7's `TestScheduler`. */
 import type { SchedulerAction } from 'rxjs'
 
 type Work<T> = (this: SchedulerAction<T>, state?: T) => void
 
-/** What RxJS throws in a turn that finds no timer due. */
+/** The error that RxJS throws when a timer's scheduled action finds no timer due. */
 const SPARE_TURN = 'Expected a due immediate or interval'
 
 /**
- * Returns scheduled work that ignores a spare turn. RxJS gives each timer a turn, which runs the oldest
- * due timer. If that timer cancels the turn's owner, its own turn is left over, and nothing is lost.
+ * Wraps scheduled work to ignore the `SPARE_TURN` error. RxJS schedules one action per timer, but
+ * each action runs the oldest due timer. If that timer cancels the action's own timer, one action
+ * is left over with nothing to run, which is harmless.
  */
 export function ignoringSpareTurn<T>(work: Work<T>): Work<T> {
   return function (state) {

@@ -32,7 +32,7 @@ export interface TestNodesOptions {
   /** The seed of the nodes' random choices, such as the first provider of `oneOf`. Default: 1. */
   readonly seed?: number | undefined
   /**
-   * For how long the nodes go on once the scheduler has nothing else to do, in virtual
+   * How long the nodes keep running once the scheduler has nothing else to do, in virtual
    * milliseconds. Raise it to see a longer timeout of a call. Default: 120,000.
    */
   readonly idleMs?: number | undefined
@@ -54,8 +54,8 @@ const OPTIONS = {
 
 /**
  * Opens connected nodes with the pids 1, 2 and so on, whose timers and network run on a
- * `TestScheduler`. Messages take no time. The folder of a `durableState` or a `durableLog` is on
- * a simulated disk, which takes none either.
+ * `TestScheduler`. Messages take no time. The folder of a `durableState` or a `durableLog` is on a
+ * simulated disk, which also takes no time.
  *
  *     scheduler.run(({ cold, expectObservable }) => {
  *       const [web, worker] = testNodes(scheduler, 2)
@@ -63,9 +63,10 @@ const OPTIONS = {
  *       expectObservable(observe(web, oneOf(), Ticks, 'ACME')).toBe('-a-b|')
  *     })
  *
- * The nodes close when `run` ends, after its assertions, so no marbles show that. Outside `run`,
- * they close at the end of `flush`. Promises do not run on a `TestScheduler`: for async handlers,
- * and for network faults, use `simulateAsync`. For a store or a replica, use `simulate`.
+ * The nodes close when `run` ends, after its assertions, so the close does not appear in the
+ * marbles. Outside `run`, they close at the end of `flush`. Promises do not run on a
+ * `TestScheduler`: for async handlers, and for network faults, use `simulateAsync`. For a store or
+ * a replica, use `simulate`.
  *
  * An endless timer of the test, such as a heartbeat, keeps `run` from ending until it is
  * unsubscribed. After 3 s of real time, a line on stderr says so.
@@ -130,7 +131,10 @@ function warnOfAsyncHandlers(): HandlerObserver {
   }
 }
 
-/** A replica sets its timers on the test's scheduler, where they would never let `flush` end. */
+/**
+ * Returns a check that fails the test if a node still has a replica after `limitMs`. A replica's
+ * timers run on the test's scheduler, so `flush` would never end.
+ */
 function limitReplicas(nodes: readonly ClusterNode[], time: NodeTime, limitMs: number): () => void {
   const findHost = (): ClusterNode | undefined =>
     nodes.find((node) => replicasOfNode(node).byGroup.size > 0)
@@ -150,7 +154,10 @@ function limitReplicas(nodes: readonly ClusterNode[], time: NodeTime, limitMs: n
   }
 }
 
-/** Hooks each `flush` and `schedule`. `onEnd` follows this `run`, or else the next `flush`. */
+/**
+ * Wraps the scheduler's `flush` and `schedule`. Calls `onEnd` after the current `run`, or after the
+ * next `flush` if no `run` is in progress.
+ */
 function aroundFlush(
   scheduler: TestScheduler,
   runFlush: (flush: () => void) => void,
@@ -163,21 +170,24 @@ function aroundFlush(
     throw new ClusterError('RXJS_UNSUPPORTED', 'testNodes needs the TestScheduler of RxJS 7')
   }
   const end = (): void => {
-    // Several calls of `testNodes` may end in any order.
+    // Restore the methods only if no later `testNodes` call has wrapped them. Calls may end in any
+    // order.
     hasEnded = true
     if (scheduler.flush === ownFlush) Object.assign(scheduler, { flush, schedule, assertDeepEqual })
     onEnd()
   }
-  // A test runner prints the difference later, when the nodes have closed and added to `actual`.
+  // Copy `actual`, because a test runner prints the difference later, when the closing nodes have
+  // added to it.
   scheduler.assertDeepEqual = (actual: unknown[], expected) =>
     assertDeepEqual.call(scheduler, [...actual], expected)
-  /** @returns whether `run` is in progress, and will now end the nodes */
+  /** Arranges to close the nodes when `run` ends. @returns whether `run` is in progress */
   const endWithRun = (): boolean => {
     if (Reflect.get(scheduler, 'runMode') !== true) return false
     if (isHooked) return true
     isHooked = true
     const former = Object.getOwnPropertyDescriptor(scheduler, 'runMode') as PropertyDescriptor
-    // `run` has no hook, but resets this field at its end, while the time of RxJS is still virtual.
+    // Intercept `runMode`, since `run` has no hook. It resets this field at its end, while RxJS
+    // still uses virtual time.
     Object.defineProperty(scheduler, 'runMode', {
       configurable: true,
       get: () => true,

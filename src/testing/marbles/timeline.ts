@@ -1,6 +1,6 @@
 /** Timelines: events in several lanes, drawn as marbles with a legend. */
 
-/** Longer idle times are written as a time. */
+/** Maximum number of idle frames drawn as dashes. A longer gap is written as a time. */
 const IDLE_FRAMES_MAX = 3
 /** The width of the brackets around a group. */
 const BRACKETS_WIDTH = 2
@@ -10,9 +10,9 @@ const LETTERS = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456
 export interface TimelineMark {
   readonly atMs: number
   readonly lane: string
-  /** The text of its letter in the legend; marks of equal meaning share a letter. */
+  /** The legend text for its letter. Marks with the same meaning share a letter. */
   readonly meaning: string
-  /** Drawn instead of a letter, and not listed in the legend. */
+  /** A sign to draw instead of a letter. It is not listed in the legend. */
   readonly sign?: '|' | '#' | '^' | '!' | '*'
 }
 
@@ -22,11 +22,11 @@ export interface TimelineLayout {
   readonly lanes: readonly string[]
   /** The time of the first column. */
   readonly fromMs: number
-  /** The maximum width; a longer timeline continues in a further segment. Default: unlimited. */
+  /** The maximum width. A longer timeline wraps into further segments. Default: unlimited. */
   readonly columns?: number
   /**
-   * Whether a further segment keeps the letters, and lists only its new ones. When the letters are used
-   * up, numbers such as `[105]` follow.
+   * Whether letters keep their meaning across segments, so that each legend lists only new ones.
+   * When the letters run out, numbers such as `[105]` are used.
    */
   readonly keepsLetters?: boolean
   /** Characters to use as letters when the usual ones are taken. */
@@ -39,7 +39,7 @@ class TimelineSegment {
   readonly lines: Map<string, string>
   readonly #alphabet: readonly string[]
   readonly #letters: Map<string, string>
-  /** How many letters an earlier legend has listed. */
+  /** The number of letters inherited from earlier segments, whose legends already list them. */
   readonly #inherited: number
 
   /** @param previous the segment whose letters stay valid */
@@ -87,14 +87,16 @@ class TimelineSegment {
     }
   }
 
-  /** Returns the text of one lane at one millisecond. */
+  /** Returns the text for one lane's marks in one millisecond. */
   cell(marks: readonly TimelineMark[]): string {
     const signs = marks.map(({ meaning, sign }) => sign ?? this.#letter(meaning)).join('')
     if (signs === '') return '-'
     return marks.length === 1 ? signs : `(${signs})`
   }
 
-  /** Returns the width of one millisecond, if each new label is `labelWidth` wide. */
+  /**
+   * Returns the columns needed for one millisecond's marks, if each new label is `labelWidth` wide.
+   */
   widthOf(marks: readonly TimelineMark[], labelWidth: number): number {
     const widths = [...this.lines.keys()].map((lane) => {
       const labels = marks
@@ -117,8 +119,9 @@ class TimelineSegment {
 }
 
 /**
- * Renders a timeline in the grammar of network lanes: a character is a millisecond, blanks take no
- * time, `(ab)` is one millisecond, and ` 250ms ` is idle time. A legend follows each segment.
+ * Renders a timeline in the marble syntax of network lanes: a character is a millisecond, blanks
+ * take no time, `(ab)` is one millisecond, and ` 250ms ` is idle time. A legend follows each
+ * segment.
  *
  * @param marks in order of time
  * @returns the lines

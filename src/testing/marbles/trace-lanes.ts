@@ -1,5 +1,5 @@
 /**
- * Converts the trace events of one node to the marks of one lane (inbox, output, links or dead).
+ * Converts a node's trace events to the marks of one lane: `inbox`, `output`, `links` or `dead`.
  */
 import type { NodeTraceEvent, TraceEvent, TraceEventOf } from '../../node/recording/trace-event.ts'
 import type { LinkState } from '../../common/model/peer.ts'
@@ -23,7 +23,7 @@ export interface LaneValues<T> {
   readonly dead: (event: TraceEventOf<'dead'>) => T
 }
 
-/** The type of events on each kind of lane, besides the close of the node. */
+/** The type of event that each kind of lane shows, apart from the node's `closed` event. */
 export const EVENT_TYPES: Readonly<Record<LaneKind, NodeTraceEvent['type']>> = {
   inbox: 'received',
   output: 'output',
@@ -31,7 +31,7 @@ export const EVENT_TYPES: Readonly<Record<LaneKind, NodeTraceEvent['type']>> = {
   dead: 'dead',
 }
 
-/** Absorbs the error of binary fractions, in frames. */
+/** Tolerance for floating-point error, in frames. */
 const EPSILON = 1e-6
 
 /** Returns the frame of a time, counted from `fromMs`. */
@@ -58,12 +58,12 @@ export function laneMarks<T>(
   if (kind === 'links') return linkMarks(nodeEvents, frame, values)
   return nodeEvents.flatMap((event): readonly LaneMark<T>[] => {
     const at = frame(event)
-    // A close completes the inbox only; the other lanes end with the test.
+    // A close completes only the inbox lane. The other lanes end with the test.
     if (event.type === 'closed') return kind === 'inbox' ? [{ frame: at, kind: 'complete' }] : []
     if (event.type !== EVENT_TYPES[kind]) return []
     if (event.type === 'received') return [{ frame: at, kind: 'next', value: values.inbox(event) }]
     if (event.type === 'output') return [{ frame: at, kind: 'next', value: values.output(event) }]
-    // An envelope that could not be encoded was never sent, so it has no letter.
+    // Skip an envelope that could not be encoded. It was never sent, so it has no letter.
     if (event.type === 'dead' && event.detail !== undefined) return []
     if (event.type === 'dead') return [{ frame: at, kind: 'next', value: values.dead(event) }]
     return []
@@ -79,7 +79,7 @@ function linkMarks<T>(
   const states = new Map<Pid, LinkState>()
   for (const event of nodeEvents) {
     if (event.type === 'peers') applyToLinks(states, event)
-    // A change of the reason alone is no mark.
+    // Skip a link event in which only the reason has changed.
     if (event.type !== 'link' || applyToLinks(states, event) === event.state) continue
     const at = frame(event)
     frames.set(at, { ...frames.get(at), [event.peer]: event.state })

@@ -28,10 +28,13 @@ const OUTGOING_KEYS = new Set([
   'toIncarnation',
 ])
 
-/** The error of a `#` in an input lane without a definition. */
+/** The default error for a `#` in an input lane. */
 export const SOURCE_ERROR = new Error('the source failed')
 
-/** An output value that is written as this notation: `{ kind: 'literal', text: 'DATA 1-3' }`. */
+/**
+ * An output value that is rendered as the given notation, such as
+ * `{ kind: 'literal', text: 'DATA 1-3' }`.
+ */
 export class LiteralNotation {
   readonly notation: MarbleNotation
 
@@ -40,7 +43,7 @@ export class LiteralNotation {
   }
 }
 
-/** Returns the `msgId` of a letter: a is 1, z is 26, A is 27. */
+/** Returns the `msgId` that a letter implies: `a` is 1, `z` is 26, and `A` is 27. */
 export function msgIdOf(reference: MarbleReference): number {
   return typeof reference === 'number' ? reference : LETTERS.indexOf(reference) + 1
 }
@@ -50,7 +53,7 @@ export function referenceTo(msgId: number): MarbleReference {
   return LETTERS.charAt(msgId - 1) || msgId
 }
 
-/** Returns the value of an undefined letter. */
+/** Returns the notation for a letter that has no definition. */
 export function defaultNotation(letter: string, asEnvelope: boolean): MarbleNotation {
   const json = JSON.stringify(letter)
   return asEnvelope ? { kind: 'envelope', pid: 2, json } : { kind: 'json', json }
@@ -85,7 +88,7 @@ export function valueOf(letter: string, notation: MarbleNotation): unknown {
   }
 }
 
-/** Returns the notation of a value; that of an envelope includes its `msgId`. */
+/** Returns the notation of a value. An envelope's notation includes its `msgId`. */
 export function notationOf(value: unknown): MarbleNotation {
   if (isObservable(value)) return { kind: 'literal', text: streamName(value) }
   if (value instanceof LiteralNotation) return value.notation
@@ -127,7 +130,7 @@ function contentOf({
     : { ...texts, msg: value }
 }
 
-/** Returns the notation of a message or an error, and of headers. */
+/** Returns the notation of an envelope's message or error, and its headers. */
 export function contentNotation({
   msg,
   error,
@@ -140,13 +143,16 @@ export function contentNotation({
     : { json: stringify(error), isError: true, ...texts }
 }
 
-/** Returns the error of `# = …` above the line: a code of the library, or any text. */
+/**
+ * Creates the error for an input line `# = text`: a `ClusterError` if the text is an error code,
+ * and otherwise a plain `Error`.
+ */
 export function errorOf(text: string): Error {
   const code = ERROR_CODES.find((known) => known === text)
   return code === undefined ? new Error(text) : new ClusterError(code satisfies ErrorCode, text)
 }
 
-/** Returns the text behind `# =`; undefined for the default error of an input lane. */
+/** Returns the text to write after `# =`, or undefined for the default error of an input lane. */
 export function errorTextOf(error: unknown): string | undefined {
   if (error === SOURCE_ERROR) return undefined
   if (error instanceof ClusterError) {
@@ -203,7 +209,7 @@ function parseJson(json: string): unknown {
 function stringify(value: unknown): string {
   return (
     JSON.stringify(value, (_key, inner: unknown) => {
-      // A matcher of Jest or Vitest, such as `expect.any(Number)`.
+      // Describe an asymmetric matcher of Jest or Vitest, such as `expect.any(Number)`.
       const { asymmetricMatch, sample } = Object(inner) as Record<string, unknown>
       if (typeof asymmetricMatch === 'function') return `${String(inner)} ${inspect(sample)}`
       if (isMap(inner)) return Object.fromEntries(inner)

@@ -1,10 +1,10 @@
-/** Messages as arrows: from the outbox of a node to the inboxes of others, or to a dead letter. */
+/** Draws messages as arrows, from a node's outbox to other nodes' inboxes or to a dead letter. */
 import { MARBLE_RADIUS } from './lane.ts'
 import { element, px } from './text.ts'
 
-/** A marble at its place. */
+/** A marble with its position in the picture. */
 export interface PlacedMarble {
-  /** The name of its lane: `inbox2`. */
+  /** The name of its lane, such as `inbox2`. */
   readonly lane: string
   readonly letter: string
   readonly frame: number
@@ -12,22 +12,22 @@ export interface PlacedMarble {
   readonly y: number
 }
 
-/** A message that was sent, and where it was delivered or died. */
+/** A sent message, with the marble at which it was delivered or became a dead letter. */
 export interface Message {
   readonly from: PlacedMarble
   readonly to: PlacedMarble
   readonly isDead: boolean
 }
 
-/** More arrows than this would hide what they show. */
+/** Maximum number of arrows per picture. More would be unreadable, so none are drawn. */
 const MESSAGES_MAX = 12
 const GAP = 3
 const HEAD = { length: 8, halfWidth: 4 }
-/** How far arrows bend to pass other marbles, in pixels; the first that passes all is drawn. */
+/** The sideways bends to try, in pixels. The first curve that avoids all other marbles is drawn. */
 const BENDS = [0, 14, -14, 28, -28, 42, -42, 60, -60, 80, -80, 100, -100]
 /**
- * Other curves fall first, and then level off at a knee. Its position is given as fractions of the
- * horizontal and the vertical distance.
+ * Fallback curves drop steeply, and then level off at a knee. `KNEES` are its positions as
+ * fractions of the horizontal distance, and `KNEE_DEPTH` as a fraction of the vertical one.
  */
 const KNEES = [0.3, 0.2, 0.1]
 const KNEE_DEPTH = 0.85
@@ -35,10 +35,10 @@ const SAMPLES = 24
 const CLEARANCE = MARBLE_RADIUS + 2
 
 /**
- * Returns the messages between marbles. A message keeps its letter from outbox to inbox; a dead
- * letter names it.
- *
- * @param nameOfDead returns the letter in `a to 2: expired, not-delivered`, for a letter of `deadN`
+ * Pairs each inbox or dead-letter marble with the outbox marble that sent the message. A message
+ * has the same letter in the outbox and the inbox.
+ * @param nameOfDead maps a letter on a `deadN` lane to its message's letter, such as `a` in
+ *   `a to 2: expired, not-delivered`
  */
 export function messagesOf(
   marbles: readonly PlacedMarble[],
@@ -68,9 +68,8 @@ export function messagesOf(
 }
 
 /**
- * Draws messages, if they are few. Arrows bend around the marbles between.
- *
- * @param leftX no arrow bends beyond this position
+ * Draws an arrow for each message, bending around other marbles. Draws none if there are too many.
+ * @param leftX the left limit for bends
  */
 export function renderArrows(
   messages: readonly Message[],
@@ -97,21 +96,24 @@ export function renderArrows(
   })
 }
 
-/** Returns whether a point is past the lanes of the ends: the arrow seems to lead elsewhere. */
+/**
+ * Returns whether a point overshoots the two lanes that an arrow connects, which would be
+ * misleading.
+ */
 function isBeyond([, y]: Point, { from, to }: Message): boolean {
   return y < Math.min(from.y, to.y) - CLEARANCE / 2 || y > Math.max(from.y, to.y) + CLEARANCE / 2
 }
 
 type Point = readonly [x: number, y: number]
 
-/** A quadratic curve. */
+/** A quadratic Bézier curve. */
 interface Curve {
   readonly start: Point
   readonly control: Point
   readonly end: Point
 }
 
-/** The control point of a curve that bends to one side. */
+/** Returns the control point of a curve that bends to one side. */
 function bentControl({ from, to }: Message, bend: number, leftX: number): Point {
   const [dx, dy] = [to.x - from.x, to.y - from.y]
   const length = Math.max(Math.hypot(dx, dy), 1)
@@ -121,7 +123,10 @@ function bentControl({ from, to }: Message, bend: number, leftX: number): Point 
   ]
 }
 
-/** The control point of a curve that falls first, and ends almost along the lane of its end. */
+/**
+ * Returns the control point of a curve that drops steeply, and ends almost parallel to the target
+ * lane.
+ */
 function kneeControl({ from, to }: Message, part: number): Point {
   return [from.x + (to.x - from.x) * part, from.y + (to.y - from.y) * KNEE_DEPTH]
 }

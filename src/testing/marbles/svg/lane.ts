@@ -1,4 +1,4 @@
-/** One lane of a picture: its name, its line through time, and its marks. */
+/** Draws one lane of a picture: its name, its time line, and its marks. */
 import type { MarbleMark, MarbleSign } from '../drawing.ts'
 import type { FaultSpan } from './network.ts'
 import { type LeaderSpan, renderLeaderBar } from './leaders.ts'
@@ -18,14 +18,14 @@ export interface MarkGroup extends Extent {
 /** A lane with its marks and its active time, before it is placed. */
 export interface LaneRow {
   readonly name: string
-  /** The pid in its name, if the test is of a whole cluster. */
+  /** The pid in the lane's name, in a test of a whole cluster. */
   readonly pid?: number
   readonly groups: readonly MarkGroup[]
-  /** The spans in which it says who leads. */
+  /** The spans during which the lane's values report a leader. */
   readonly leaders: readonly LeaderSpan[]
   /** The faults, if it is the network lane. */
   readonly faults?: readonly FaultSpan[]
-  /** The frames between which the lane is subscribed. */
+  /** The frame from which the lane is subscribed to. `activeTo` is the last such frame. */
   readonly activeFrom: number
   readonly activeTo: number
   /** Whether it is still active at the end of the drawing. */
@@ -33,17 +33,18 @@ export interface LaneRow {
   /** Whether it shows a subscription instead of values. */
   readonly isSubscription: boolean
   readonly height: number
-  /** The role of a letter on this lane. Default: that of a value. */
+  /**
+   * Returns the role of a letter on this lane, which sets its shape and color. Default: `value`.
+   */
   readonly roleOf?: (letter: string) => MarbleRole
 }
 
-/** The time without a process, between two positions. */
+/** A horizontal gap in a lane's line, such as while the node's process is down. */
 export interface Outage {
   readonly fromX: number
   readonly toX: number
 }
 
-/** The radius of a marble. */
 export const MARBLE_RADIUS = 13
 /** The distance between marbles of a group. */
 export const MARBLE_PITCH = 28
@@ -59,14 +60,14 @@ const LEAD_IN = 20
 const CUT_HALF_WIDTH = 5
 const SUBSCRIPTION_HEIGHT = 8
 
-/** A lane, in the order in which it is drawn: arrows of messages lie between the two. */
+/** A lane's SVG in two layers. The arrows of messages are drawn between them. */
 export interface RenderedLane {
-  /** Its name, its line, and the frames of groups. */
+  /** The background layer: the name, the line, and the outlines of groups. */
   readonly back: string
   readonly marks: string
 }
 
-/** Draws a lane, vertically centered at `y`, without network bands; `outages` interrupt it. */
+/** Draws a lane, vertically centered at `y`, with gaps at `outages`. Does not draw faults. */
 export function renderLane(
   row: LaneRow,
   y: number,
@@ -131,7 +132,7 @@ function renderLine(
   return d === '' ? '' : element('path', { d, class: style })
 }
 
-/** Returns what gaps leave of a line. */
+/** Returns the pieces of a line that remain between the gaps. */
 function piecesOf(
   [fromX, toX]: readonly [number, number],
   gaps: readonly Outage[],
@@ -155,7 +156,7 @@ function isActiveAt(row: LaneRow, { fromFrame, toFrame }: TimeBreak): boolean {
   return row.activeFrom <= fromFrame && (row.isOpenEnded || row.activeTo >= toFrame)
 }
 
-/** Draws the time of a subscription, between two positions. */
+/** Draws the bar that shows the duration of a subscription. */
 export function renderSubscriptionBar([fromX, toX]: readonly [number, number], y: number): string {
   const box = { x: fromX, y: y - SUBSCRIPTION_HEIGHT / 2, width: toX - fromX }
   const style = { height: SUBSCRIPTION_HEIGHT, rx: 3, class: 'v', 'fill-opacity': '0.45' }
@@ -194,7 +195,7 @@ function extentOf(
   return { left: MARBLE_RADIUS + padding, right }
 }
 
-/** Returns the letters of one frame with their centers; the first is at the top left. */
+/** Returns the center of each marble in a group, starting at the top left. */
 export function marblePoints(
   { letters, rows }: MarkGroup,
   x: number,
@@ -211,7 +212,7 @@ function heightOf({ rows }: MarkGroup): number {
   return Math.max(rows, 1) * MARBLE_PITCH + 2 * (GROUP_PADDING - 1)
 }
 
-/** Draws the frame around several marks at once. */
+/** Draws the outline around several simultaneous marks. */
 function renderGroupFrame(group: MarkGroup, x: number, y: number): string {
   const { letters, signs, left, right } = group
   if (letters.length + signs.length < 2) return ''
@@ -221,7 +222,7 @@ function renderGroupFrame(group: MarkGroup, x: number, y: number): string {
   return element('rect', { ...box, class: 'q' })
 }
 
-/** Draws the marks of one frame; the first one is centered at the point. */
+/** Draws the simultaneous marks of a group. Its first column is centered at `x`, `y`. */
 function renderMarkGroup(
   group: MarkGroup,
   x: number,
@@ -272,7 +273,7 @@ export function renderMarble(
   }
 }
 
-/** Draws the arms of a cross, so that the letter in its middle stays readable. */
+/** Draws only the outer arms of a cross, so that the letter in the middle stays readable. */
 function renderCrossAround(x: number, y: number, half: number): string {
   const [outer, inner] = [half, half * 0.5]
   const corners = [-1, 1].flatMap((sx) => [-1, 1].map((sy) => [sx, sy] as const))
@@ -283,7 +284,7 @@ function renderCrossAround(x: number, y: number, half: number): string {
   return element('path', { d: d.join(''), class: 't' })
 }
 
-/** Draws a sign, centered at the point. */
+/** Draws a sign (`|`, `#`, `^` or `!`), centered at `x`, `y`. */
 export function renderSign(sign: MarbleSign, x: number, y: number, height: number): string {
   switch (sign) {
     case 'complete':

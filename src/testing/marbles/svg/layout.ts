@@ -10,11 +10,11 @@ const HEIGHT_MIN = 42
 
 /** The rows of a picture. */
 export interface Rows {
-  /** Above the box. */
+  /** The rows above the box that shows the command. */
   readonly given: readonly LaneRow[]
-  /** Below the box. */
+  /** The rows below the command's box. */
   readonly expected: readonly LaneRow[]
-  /** Whether nodes are shown: then all rows are those of `expected`, node by node. */
+  /** Whether the test shows a cluster. All rows are then in `expected`, grouped by node. */
   readonly isCluster: boolean
 }
 
@@ -67,13 +67,19 @@ function rowOf(lane: MarbleLane, test: MarbleTest, lastFrame: number, isCluster:
   }
 }
 
-/** Returns whether an input lane that is named again below the command had no subscription. */
+/**
+ * Returns whether this expected lane shows that the input lane of the same name was never
+ * subscribed to.
+ */
 function wasNeverSubscribed(lane: MarbleLane, { given, expected }: MarbleTest): boolean {
   const isBelow = expected.lanes.includes(lane) && lane.drawing.marks.length === 0
   return isBelow && given.lanes.some(({ name }) => name === lane.name)
 }
 
-/** A result is active while it is subscribed; an inner stream, from when it is emitted. */
+/**
+ * Returns the frames during which a lane is active. A result is active while subscribed to, and an
+ * inner stream from when it is emitted.
+ */
 function activeWindowOf(
   { name }: MarbleLane,
   test: MarbleTest,
@@ -90,7 +96,9 @@ function activeWindowOf(
   return [startFrame ?? frameOf('subscribe') ?? 0, frameOf('unsubscribe') ?? Infinity]
 }
 
-/** A test of a cluster has a network lane, or only lanes whose names end in a pid. */
+/**
+ * Returns whether a test shows a cluster: it has a network lane, or all lane names end in a pid.
+ */
 function isClusterTest(lanes: readonly MarbleLane[]): boolean {
   const names = lanes.map(({ name }) => name)
   return (
@@ -98,7 +106,7 @@ function isClusterTest(lanes: readonly MarbleLane[]): boolean {
   )
 }
 
-/** A network lane without a fault only says how long the test lasts. */
+/** Hides a network lane without faults, which only sets the duration of the test. */
 function isShown({ faults }: LaneRow): boolean {
   return faults === undefined || faults.length > 0
 }

@@ -1,14 +1,14 @@
-/** Who leads: spans of the output lanes of an election, drawn in the color of the leader. */
+/** Draws who the leader is, as bars in the leader's color on the output lanes of an election. */
 import { element } from './text.ts'
 import type { MarbleDefinition, MarbleLane } from '../marble-test.ts'
 import { nodeClass } from './theme.ts'
 import { renderNotation } from '../notation.ts'
 
-/** The time during which a node takes another one, or itself, for the leader. */
+/** A period during which a node considers one node, possibly itself, to be the leader. */
 export interface LeaderSpan {
   readonly leader: number
   readonly fromFrame: number
-  /** The last frame of the lane, if nothing ends it. */
+  /** The frame of the lane's next mark, or the lane's last frame if there is none. */
   readonly toFrame: number
   readonly isOpenEnded: boolean
 }
@@ -17,7 +17,7 @@ const LEADS = /^"?node (\d+) leads\b/
 const THICK = 12
 const THIN = 6
 
-/** Returns the spans of a lane whose values say who leads: `"node 2 leads term 1"`. */
+/** Returns the spans of a lane whose values report a leader, such as `"node 2 leads term 1"`. */
 export function leaderSpans(
   { drawing }: MarbleLane,
   definitions: readonly MarbleDefinition[],
@@ -37,7 +37,7 @@ export function leaderSpans(
   })
 }
 
-/** Draws a span between two positions; that of the leader itself is thick. */
+/** Draws the bar of a span. It is thick on the leader's own lane. */
 export function renderLeaderBar(
   leader: number,
   isItself: boolean,

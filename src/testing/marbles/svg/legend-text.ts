@@ -1,4 +1,4 @@
-/** The sentence in which a legend explains a letter or an error. */
+/** The texts with which the legend explains letters and errors. */
 import type { ContentNotation, MarbleNotation, MarbleReference } from '../notation.ts'
 import { renderNotation } from '../notation.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
@@ -13,8 +13,7 @@ const OUTCOMES: Readonly<Record<string, string>> = {
 const NO_ANSWER = /^(\w+): (\d+: no answer(?:; \d+: no answer)*)$/
 
 /**
- * Returns the sentence of a value.
- *
+ * Returns the legend text for a value.
  * @param lanes the lanes that the letter occurs on
  */
 export function legendText(
@@ -41,7 +40,7 @@ export function legendText(
   }
 }
 
-/** Returns the sentence of an error, which a marble test writes as `CODE: issue; issue`. */
+/** Returns the legend text for an error, which a marble test writes as `CODE: issue; issue`. */
 export function errorText(error: string, lane?: string): string {
   const [, code, missing = ''] = NO_ANSWER.exec(error) ?? []
   const pids = missing.split('; ').map((one) => one.split(':')[0])
@@ -54,7 +53,7 @@ function incarnationText(incarnation: string | undefined): string {
   return incarnation === 'any' ? ', any incarnation' : `, incarnation ${incarnation}`
 }
 
-/** A message has the `msgId` of its letter, unless it names another one. */
+/** Describes a message's `msgId`, unless it is the default that the letter implies. */
 function msgIdText(letter: string, as: MarbleReference | undefined): string {
   if (as === undefined || as === letter) return ''
   return typeof as === 'number' ? `, msgId ${as}` : `, with the msgId of ${as}`
@@ -138,7 +137,7 @@ function recordOf(json: string): Readonly<Record<string, unknown>> {
   return isRecord(value) ? value : {}
 }
 
-/** `1, 2 and 3`. */
+/** Formats a list as `1, 2 and 3`. */
 function listed(items: readonly unknown[]): string {
   const texts = items.map((item) => (typeof item === 'string' ? item : JSON.stringify(item)))
   const last = texts.at(-1) ?? ''

@@ -8,11 +8,11 @@ import { element, px, textAt, textWidth, wrap } from './text.ts'
 import type { MarbleTest } from '../marble-test.ts'
 import { renderNotation } from '../notation.ts'
 
-/** An entry: a marble, a bar, or the cross of an error, with its text. */
+/** One legend entry: a marble, a bar or an error cross, with its text. */
 interface LegendEntry {
   readonly letter?: string
   readonly role?: MarbleRole
-  /** The pid whose bar it explains, or that it explains the bar of a subscription. */
+  /** For an entry that explains a bar: the leader's pid, or `subscription`. */
   readonly bar?: number | 'subscription'
   readonly text: string
 }

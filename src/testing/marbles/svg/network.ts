@@ -6,17 +6,20 @@ import { renderNotation } from '../notation.ts'
 
 /** A fault and its duration. */
 export interface FaultSpan {
-  /** As the marble test writes it: `partition 1,2|3`. */
+  /** The fault as written in the test, such as `partition 1,2|3`. */
   readonly text: string
   readonly style: 'cut' | 'dead' | 'slow' | 'other'
   readonly fromFrame: number
-  /** `fromFrame` for a momentary fault, the last frame for one without an end. */
+  /**
+   * The frame at which the fault ends: `fromFrame` if it is momentary, or the last frame if it
+   * never ends.
+   */
   readonly toFrame: number
-  /** The fault that ends it, such as `heal`. */
+  /** The action that ends the fault, such as `heal`. */
   readonly ending?: string
   /** The affected nodes; empty if all are affected. */
   readonly pids: readonly number[]
-  /** Whether nothing ends it. */
+  /** Whether the fault lasts until the end of the test. */
   readonly isOpenEnded: boolean
 }
 
@@ -26,7 +29,7 @@ export interface FaultBand {
   readonly fromX: number
   readonly toX: number
   readonly row: number
-  /** Where its text ends. */
+  /** The right edge of the band, including its labels. */
   readonly endX: number
 }
 
@@ -40,7 +43,9 @@ interface FaultText {
 /** The name of the lane that faults are drawn on. */
 export const NETWORK_LANE = 'network'
 
-/** The type of a fault that waits for one envelope. It is drawn where it is injected. */
+/**
+ * The type of a fault that targets one future envelope. It is drawn at the frame of its injection.
+ */
 const ONE_ENVELOPE = 'one envelope'
 const SHAPE_TYPES = ['drop', 'duplicate', 'reorder', 'delay', 'bandwidth']
 const STYLES: Readonly<Record<string, FaultSpan['style']>> = {
@@ -94,8 +99,8 @@ const WIDTH_MIN = 5
 const TINTS: Readonly<Partial<Record<FaultSpan['style'], string>>> = { cut: '0.1', dead: '0.2' }
 
 /**
- * Returns the spans of the faults on a lane. The text of an undefined letter is the letter itself,
- * and an unknown fault lasts to the end.
+ * Returns the spans of the faults on a lane. A letter without a definition is its own label. A
+ * fault of unknown type lasts until the end.
  */
 export function faultSpans(
   lane: MarbleLane,
@@ -129,7 +134,7 @@ export function faultSpans(
   return [...spans, ...unmatchedEnds].toSorted((a, b) => a.fromFrame - b.fromFrame)
 }
 
-/** Returns the span of an end without a matching begin. */
+/** Returns a zero-length span for an ending action, such as `heal`, that has no matching fault. */
 function momentarySpan({ text, frame }: FaultText): FaultSpan {
   const style = 'other' as const
   return { text, style, fromFrame: frame, toFrame: frame, pids: [], isOpenEnded: false }
@@ -137,7 +142,7 @@ function momentarySpan({ text, frame }: FaultText): FaultSpan {
 
 function pidsOf({ type, args }: FaultText): readonly number[] {
   const [nodes = ''] = args.split(' ')
-  // A role gives NaN, so no lane is shaded: only the run knows the node.
+  // A role such as `leader` gives NaN, so no lane is shaded. Its node is known only at run time.
   return NODE_FAULTS.has(type) ? nodes.split(/[->,]/).map(Number) : []
 }
 
@@ -145,7 +150,8 @@ function parseFaultText(frame: number, text: string): FaultText {
   const [type = '', ...args] = text.split(' ')
   if (/ (?:next|\d+(?:st|nd|rd|th)) /.test(text))
     return { frame, text, type: ONE_ENVELOPE, args: '' }
-  // Its process is down only for moments, so no lane is shaded.
+  // Draw a fault with `after` like a delay, without shading, because its process is down only
+  // briefly.
   if (args.includes('after')) return { frame, text, type: 'delay', args: text }
   if (text === 'isolate none') return { frame, text, type: text, args: '' }
   if (type === 'crash' || type === 'resume') return { frame, text, type, args: args[0] ?? '' }
@@ -154,7 +160,7 @@ function parseFaultText(frame: number, text: string): FaultText {
   return { frame, text, type: `disk ${action}`, args: pid }
 }
 
-/** Returns whether a later fault ends this one. */
+/** Returns whether `later` ends `fault`. */
 function isEndedBy(fault: FaultText, later: FaultText): boolean {
   if (later.type === 'heal') return HEALED_TYPES.has(fault.type)
   switch (fault.type) {
@@ -191,12 +197,12 @@ function pairOf({ args }: FaultText): string {
   return args.includes('>') ? args : args.split('-').toSorted().join('-')
 }
 
-/** Returns the path of a condition: `1>2` of `drop 30% 1>2`. */
+/** Returns the link that a network condition applies to, such as `1>2` in `drop 30% 1>2`. */
 function pathOf({ args }: FaultText): string {
   return args.split(' ').slice(1).join(' ')
 }
 
-/** Returns the room that faults need on the time axis: a band is as wide as its text. */
+/** Returns the space that faults need on the time axis, so that a band is as wide as its label. */
 export function faultExtents(spans: readonly FaultSpan[]): readonly Extent[] {
   const frames = [...new Set(spans.flatMap(({ fromFrame, toFrame }) => [fromFrame, toFrame]))]
   const inOrder = frames.toSorted((a, b) => a - b)
@@ -209,7 +215,7 @@ export function faultExtents(spans: readonly FaultSpan[]): readonly Extent[] {
 }
 
 /**
- * Places the bands in as many rows as they need, so that no texts overlap.
+ * Places the bands in as many rows as they need, so that no labels overlap.
  *
  * @param zeroX the position of frame 0
  * @param endOfTimeX where spans without an end stop
@@ -267,7 +273,10 @@ function renderBand({ span, fromX, toX }: FaultBand, y: number): string {
   return parts.join('')
 }
 
-/** Tints the lane of an affected node; momentary faults and conditions tint nothing. */
+/**
+ * Tints the lane of an affected node. Only lasting faults in the styles `cut` and `dead` have a
+ * tint.
+ */
 export function renderTint({ fromX, toX, span }: FaultBand, top: number, height: number): string {
   const opacity = TINTS[span.style]
   if (span.fromFrame === span.toFrame || opacity === undefined) return ''

@@ -1,6 +1,6 @@
 /**
- * Renders a marble test as an SVG document: lanes and a time axis. An operator is a box between the
- * lanes that it reads and those that it makes; the lanes of a cluster are grouped by node.
+ * Renders a marble test as an SVG document with lanes and a time axis. An operator is a box between
+ * its input and output lanes. A cluster's lanes are grouped by node.
  */
 import { renderCall, renderMarbleTest } from '../render.ts'
 import { checkArgument } from '../../../common/model/check-arguments.ts'
@@ -18,17 +18,17 @@ import { LINE_END } from '../../../common/base/text-position.ts'
 
 const MARGIN = 24
 const WIDTH_MIN = 720
-/** The width of a page on GitHub: a wider picture is scaled down, and so are its texts. */
+/** The width of a page on GitHub. A wider picture would be scaled down, including its text. */
 const WIDTH_MAX = 880
-/** From the last frame to the tip of the arrow of time. */
+/** The distance from the last frame to the tip of a lane's arrow. */
 const TIP_WIDTH = 44
-/** How often a picture is drawn narrower until it fits. */
+/** Maximum number of attempts to narrow a picture until it fits. */
 const ATTEMPTS_MAX = 10
 const NAME_SIZE = 13
 const NAME_GAP = 34
 const TITLE: TextStyle = { size: 16, line: 23, face: 'title', classes: 'h i' }
 const REMARK: TextStyle = { size: 13, line: 19, face: 'prose', classes: 'r s' }
-/** The style of the text that says what the nodes of a cluster run. */
+/** The style of the line that shows a cluster test's command. */
 const CLUSTER_CALL: TextStyle = { size: 12, line: 19, face: 'code', classes: 'y s' }
 const CALL_BOX = { size: 13.5, line: 20, padding: 11, gap: 10 }
 const NODE_GAP = 8
@@ -115,26 +115,26 @@ export function renderSvg(test: MarbleTest, description?: string, callText?: str
   return svgDocument(test.title, description ?? renderMarbleTest(test), [width, height], parts)
 }
 
-/** Returns the width of a picture that has a text in one line; 0 if the page is too narrow. */
+/** Returns the picture width needed to fit a text on one line, or 0 if that exceeds `WIDTH_MAX`. */
 function lineWidth(text: string, size: number, face: FontFace): number {
   const width = Math.ceil(textWidth(text, size, face)) + 2 * MARGIN
   return width > WIDTH_MAX ? 0 : width
 }
 
-/** A title begins with a capital; a letter, an option or the name of a call stays as it is. */
+/** Capitalizes a title, unless it starts with a marble's letter, an option or a function name. */
 function capitalized(title: string): string {
   return /^(?:a|[a-z]{2,})(?![a-zA-Z.(-])/.test(title)
     ? title.slice(0, 1).toUpperCase() + title.slice(1)
     : title
 }
 
-/** The geometry of a picture, and the places of faults on a lane. */
+/** The geometry of a picture, and the positions of each lane's fault bands. */
 interface Fitting {
   readonly geometry: LaneGeometry
   readonly bandsFor: (row: LaneRow) => readonly FaultBand[]
 }
 
-/** Makes the scale narrower until the texts of faults fit, too. */
+/** Computes the geometry, narrowing the time scale until the labels of faults fit too. */
 function fittingGeometry(test: MarbleTest, rows: readonly LaneRow[], widthMin: number): Fitting {
   let overflow = 0
   for (let attempt = 1; ; attempt += 1) {
@@ -171,7 +171,7 @@ function geometryFor(
   return { nameX: MARGIN, zeroX, tipX, scale }
 }
 
-/** The marbles of all lanes, at their places. */
+/** Returns the marbles of all lanes, with their positions. */
 function placedMarbles(
   lanes: readonly PlacedRow[],
   { zeroX, scale }: LaneGeometry,
@@ -187,7 +187,9 @@ function placedMarbles(
     )
 }
 
-/** Returns the letter of the envelope in a dead letter: a of `a to 2: expired, not-delivered`. */
+/**
+ * Returns the letter of a dead letter's envelope, such as `a` in `a to 2: expired, not-delivered`.
+ */
 function deadNameOf({ expected }: MarbleTest, letter: string): string | undefined {
   const value = expected.definitions.find((one) => one.letter === letter)?.value
   return value?.kind === 'literal' ? /^([A-Za-z]) to \d+: /.exec(value.text)?.[1] : undefined
@@ -217,7 +219,7 @@ function bottomOf(lanes: readonly PlacedRow[], fallback: number): number {
   return last === undefined ? fallback : last.top + last.height
 }
 
-/** Options that say how a test is run and drawn, not what it does. */
+/** Options that only control how a test is run and drawn, which the picture omits. */
 const HIDDEN_OPTIONS = new Set(['show', 'tick', 'seed'])
 
 function shownCall(call: MarbleCall): string {
@@ -240,7 +242,7 @@ function renderCallBox(
   return { text: element('rect', box) + texts.join(''), bottom: top + height }
 }
 
-/** Draws a panel with a stripe in the color of the node behind its lanes. */
+/** Draws a panel behind each node's lanes, with a stripe in the node's color. */
 function renderNodePanels(lanes: readonly PlacedRow[], tipX: number): readonly string[] {
   const starts = lanes.filter(({ row }, at) => {
     return row.pid !== undefined && lanes[at - 1]?.row.pid !== row.pid
@@ -259,14 +261,14 @@ function renderNodePanels(lanes: readonly PlacedRow[], tipX: number): readonly s
   })
 }
 
-/** The times without a running process on a lane: no line is drawn there. */
+/** Returns the bands during which the lane's process is down. The lane's line has gaps there. */
 function outagesOf({ row }: PlacedRow, bands: readonly FaultBand[]): readonly FaultBand[] {
   return bands.filter(({ span }) => {
     return span.style === 'dead' && row.pid !== undefined && span.pids.includes(row.pid)
   })
 }
 
-/** Shades the lanes of the nodes that a fault affects; without pids it affects all. */
+/** Shades the lanes of the nodes that a fault affects. A fault without pids affects all nodes. */
 function renderTints(band: FaultBand, lanes: readonly PlacedRow[]): readonly string[] {
   const { pids } = band.span
   return lanes

@@ -1,4 +1,4 @@
-/** What a marble stands for: it decides its shape and its color. */
+/** Determines each marble's role, which sets its shape and color. */
 import { NETWORK_LANE } from './network.ts'
 import type { MarbleTest } from '../marble-test.ts'
 import { renderNotation } from '../notation.ts'
@@ -27,7 +27,7 @@ export type MarbleRole =
   | 'no node'
   | `node ${number}`
 
-/** States of links, and the verdicts of a failure detector. */
+/** The roles for link states, and for the verdicts of a failure detector. */
 const STATES: Readonly<Record<string, MarbleRole>> = {
   up: 'up',
   down: 'down',
@@ -36,20 +36,23 @@ const STATES: Readonly<Record<string, MarbleRole>> = {
   alive: 'up',
   suspect: 'waiting',
 }
-/** `2 up`, `link to 2 up`, `{2:down}`, `3 is a suspect`, `{pid:3,phi:6.5,verdict:suspect}`. */
+/**
+ * Matches a state, as in `2 up`, `link to 2 up`, `{2:down}`, `3 is a suspect` or
+ * `{pid:3,phi:6.5,verdict:suspect}`.
+ */
 const STATE =
   /^(?:(?:\d[\d, ]*|link|link to \d+) (?:is (?:a )?)?|\{\d+:|\{pid:\d+,phi:[^,]+,verdict:)(\w+)\b/
 const LEADER = /^(?:node (\d+) leads|no leader)\b/
-/** `2: error {…}` and `reply from 2: error {…}`. */
+/** Matches an error reply, such as `2: error {…}` or `reply from 2: error {…}`. */
 const ERROR_REPLY = /^(?:(?:reply )?(?:to|from) )?\d[^:]*: error \{/
 const DEAD_LETTER = /^dead letter to \d+: /
-/** The lanes of envelopes and values that went no further. */
+/** Matches the names of lanes with discarded or failed envelopes and values. */
 const DEAD_LANE = /^(?:dead\d*|dropped|rejected|failed)$/
 
-/** The failed receipt of the lane `receipts`. */
+/** The letter of a failed receipt on the `receipts` lane. */
 const FAILED_RECEIPT = 'x'
 
-/** Returns the role of each letter on a lane, given its name. */
+/** Returns a function that gives the role of a letter on a lane. */
 export function rolesOf(test: MarbleTest): (lane: string, letter: string) => MarbleRole {
   const texts = new Map(
     [...test.given.definitions, ...test.expected.definitions].map(({ letter, value }) => {
@@ -70,7 +73,10 @@ export function rolesOf(test: MarbleTest): (lane: string, letter: string) => Mar
   }
 }
 
-/** Returns the role of each letter in the legend: that of its lanes, if they agree. */
+/**
+ * Returns a function that gives a letter's role in the legend. It is `value` if the letter has
+ * different roles on different lanes.
+ */
 export function legendRolesOf(test: MarbleTest): (letter: string) => MarbleRole {
   const roleOf = rolesOf(test)
   const roles = new Map<string, Set<MarbleRole>>()

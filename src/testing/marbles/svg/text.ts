@@ -1,15 +1,15 @@
-/** Text in pictures: width, line breaks, and XML. */
+/** Text helpers for pictures: measuring, wrapping, and XML output. */
 import { escapeLines, escapeText } from '../../../common/base/escape-text.ts'
 
 /** The font of a text; `code` is monospaced. */
 export type FontFace = 'title' | 'prose' | 'code'
 
-/** The width of a monospaced character, in ems; equal in all common fonts. */
+/** The width of a monospaced character in ems, which is the same in all common fonts. */
 const CODE_EM = 0.602
-/** Readers have different fonts: assume wider ones than the font of the table (Helvetica). */
+/** Scale factors for `PROSE_WIDTHS`, because a reader's font may be wider than Helvetica. */
 const SAFETY_FACTORS = { title: 1.36, prose: 1.17 }
 const WIDE_EM = 1.05
-/** Widths in thousandths of an em, with the characters of each width. */
+/** Helvetica's characters, keyed by their width in thousandths of an em. */
 const PROSE_WIDTHS: Readonly<Record<number, string>> = {
   200: "'",
   225: 'ijl',
@@ -78,12 +78,12 @@ export function px(value: number): string {
   return String(Math.round(value * 10) / 10)
 }
 
-/** Returns a text element; `classes` are those of the style sheet. */
+/** Returns an SVG `text` element with these CSS classes. */
 export function textAt(x: number, y: number, text: string, classes: string): string {
   return `<text x="${px(x)}" y="${px(y)}" class="${classes}">${escapeXml(text)}</text>`
 }
 
-/** Returns an empty element; numbers are rounded. */
+/** Returns a self-closing SVG element, with numeric attributes rounded. */
 export function element(
   name: string,
   attributes: Readonly<Record<string, string | number>>,

@@ -8,7 +8,9 @@ export interface MarbleColor {
   readonly rim: string
 }
 
-/** Letters use these in turn; none is the green, red, amber or indigo of a role. */
+/**
+ * The palette for letters and nodes. It avoids the green, red, amber and indigo of `ROLE_COLORS`.
+ */
 export const COLORS: readonly (readonly [face: string, pale: string, rim: string])[] = [
   ['#79b8ff', '#e0efff', '#1f6fc4'],
   ['#ffd9a8', '#fff3e2', '#8a5a1c'],
@@ -20,7 +22,7 @@ export const COLORS: readonly (readonly [face: string, pale: string, rim: string
   ['#d0a98a', '#f4e8de', '#83562f'],
 ]
 
-/** The colors of marbles with a role; those of nodes are in `COLORS`. */
+/** The colors of marbles with a special role. Node colors come from `COLORS`. */
 export const ROLE_COLORS: Readonly<
   Record<Exclude<MarbleRole, 'value' | `node ${number}`>, MarbleColor>
 > = {
@@ -34,12 +36,12 @@ export const ROLE_COLORS: Readonly<
   'no node': { face: '#ffffff', rim: '#59636e' },
 }
 
-/** Letters in the usual order of use: from a above the line, from p below it. */
+/** The order in which letters get colors. Inputs usually start at `a`, and outputs at `p`. */
 const COLOR_ORDER = 'abcdpqrsefghitujklmnovwxyz'
 
 /**
- * Returns the color of a letter, or of its role, the same in every picture. A capital has the pale
- * color of its small letter, because it stands for the same message.
+ * Returns the color of a letter or its role, which is the same in every picture. A capital gets a
+ * pale version of its lowercase letter's color, because both stand for the same message.
  */
 export function colorOf(letter: string, role: MarbleRole = 'value'): MarbleColor {
   if (isNode(role)) return colorsAt(nodeIndex(Number(role.slice('node '.length))))
@@ -49,7 +51,10 @@ export function colorOf(letter: string, role: MarbleRole = 'value'): MarbleColor
   return { face: small === letter ? face : pale, rim }
 }
 
-/** Returns the class with the color of a node: the rim of a marble in light, its face in dark. */
+/**
+ * Returns the CSS class for a node's color: its rim color in the light scheme, and its face color
+ * in the dark one.
+ */
 export function nodeClass(pid: number): string {
   return `d${nodeIndex(pid)}`
 }
@@ -67,7 +72,7 @@ function colorsAt(index: number): MarbleColor & { readonly pale: string } {
   return { face, pale, rim }
 }
 
-/** The colors of the picture itself. */
+/** The colors of everything except marbles and faults. */
 export interface Scheme {
   readonly panel: string
   readonly frame: string
@@ -81,11 +86,10 @@ export interface Scheme {
   readonly error: string
   readonly subscription: string
   readonly lane: string
-  /** Each color of `COLORS`, as a node: its index in a row of the table. */
+  /** Which element of a `COLORS` entry is used for a node: 0 for the face, 2 for the rim. */
   readonly node: 0 | 2
 }
 
-/** For readers with a light color scheme. */
 export const LIGHT: Scheme = {
   panel: '#ffffff',
   frame: '#d1d9e0',
@@ -102,7 +106,6 @@ export const LIGHT: Scheme = {
   node: 2,
 }
 
-/** For readers with a dark color scheme. */
 export const DARK: Scheme = {
   panel: '#0d1117',
   frame: '#30363d',
@@ -144,7 +147,10 @@ const FIXED =
 /** The style sheet of every picture. */
 export const STYLE = `${FIXED}${rules(LIGHT)}@media(prefers-color-scheme:dark){${rules(DARK)}}`
 
-/** Returns the style sheet without the rules of other classes, which are a fifth of a picture. */
+/**
+ * Returns the style sheet with only the rules for `classes`. Unused rules would be a fifth of the
+ * file.
+ */
 export function styleFor(classes: readonly string[]): string {
   const used = new Set(classes)
   return STYLE.replaceAll(/(?<=[{}])\.(\w+)\{[^}]*\}/g, (rule, name: string) =>

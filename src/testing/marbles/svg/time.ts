@@ -2,14 +2,14 @@
 import { LONG_IDLE_FRAMES } from '../drawing.ts'
 import { element, px, textAt } from './text.ts'
 
-/** The marks of a lane at a frame, and how far they reach to both sides, in pixels. */
+/** How far a lane's marks at one frame extend to the left and right, in pixels. */
 export interface Extent {
   readonly frame: number
   readonly left: number
   readonly right: number
 }
 
-/** A long idle time, which is cut out. */
+/** A long idle period, which is cut out of the time axis. */
 export interface TimeBreak {
   readonly fromFrame: number
   readonly toFrame: number
@@ -29,7 +29,7 @@ export interface TimeScale {
   x(frame: number): number
   readonly breaks: readonly TimeBreak[]
   readonly ticks: readonly AxisTick[]
-  /** The frames with a tick. */
+  /** The frames that get a tick mark, with or without a label. */
   readonly minorTicks: readonly number[]
   /** The duration of a frame in milliseconds. */
   readonly tickMs: number
@@ -38,11 +38,11 @@ export interface TimeScale {
 
 /** The horizontal layout of all lanes. */
 export interface LaneGeometry {
-  /** The left edge of names. */
+  /** The left edge of the lane names. */
   readonly nameX: number
   /** The position of frame 0. */
   readonly zeroX: number
-  /** The tip of the arrows. */
+  /** The position of the tips of the lanes' arrows. */
   readonly tipX: number
   readonly scale: TimeScale
 }
@@ -50,24 +50,25 @@ export interface LaneGeometry {
 const GAP = 4
 const BREAK_MIN = 58
 const DIGIT_WIDTH = 6.8
-/** Between two labels of the axis. */
+/** Minimum gap between two labels on the axis. */
 const LABEL_GAP = 8
 const WIDTH_PREFERRED = 720
 const STEP_MAX = 32
 const STEP_MIN = 14
-/** Where a picture would be too wide, frames without marks may be this narrow. */
+/** Minimum width of a frame without marks, if the picture would otherwise be too wide. */
 const STEP_NARROW = 2
 const LABEL_WIDTH_MIN = 34
 const TICK_DISTANCE_MIN = 5
 const ROUND_STEPS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 60_000]
 
 /**
- * Places frames so that no marks of a lane overlap. Frames are equally wide where that suffices.
- * Idle times of at least 20 frames are cut.
+ * Places frames so that no marks of a lane overlap. Frames have equal widths where possible. Idle
+ * periods of at least 20 frames are cut out.
  *
  * @param lanes the marks of each lane, in order of time
  * @param lastFrame the last frame of the drawings
- * @param widths the minimum width of the drawings, and the maximum as far as marks have room
+ * @param widths the minimum and maximum width of the drawings. The maximum is exceeded if marks
+ *   would overlap
  * @param tickMs the duration of a frame in milliseconds
  */
 export function timeScale(
@@ -124,14 +125,17 @@ export function timeScale(
   return { x, breaks, ticks, minorTicks, tickMs, width: x(lastFrame) }
 }
 
-/** Returns a width with room for the duration between the labels of both ends. */
+/**
+ * Returns the width of a break in the axis, with room for its duration between the labels of its
+ * ends.
+ */
 function breakWidth(from: number, to: number, tickMs: number): number {
   const digits = Math.max(`${from * tickMs}`.length, `${to * tickMs}`.length)
   const duration = durationText(from, to, tickMs)
   return Math.max((duration.length + digits) * DIGIT_WIDTH + 2 * LABEL_GAP, BREAK_MIN)
 }
 
-/** `+300`: the labels of both ends differ by 300 ms. */
+/** Returns the label for a break's duration, such as `+300` for 300 ms. */
 function durationText(from: number, to: number, tickMs: number): string {
   return `+${(to - from) * tickMs}`
 }
@@ -154,7 +158,9 @@ function stepFor(
   return Math.max(even, Math.min(STEP_MAX, across(WIDTH_PREFERRED)), widthMin / Math.max(frames, 1))
 }
 
-/** Returns the leftmost position of a frame that does not overlap earlier marks of a lane. */
+/**
+ * Returns the leftmost position at which a frame's marks do not overlap the lane's earlier marks.
+ */
 function minPosition(
   lane: readonly Extent[],
   frame: number,
@@ -179,7 +185,7 @@ function interpolate(
   return to === from ? left : left + ((right - left) * (frame - from)) / (to - from)
 }
 
-/** Labels the ends of breaks first, then round times as far as there is room. */
+/** Chooses the labelled ticks: first the ends of breaks, then round times where there is room. */
 function ticksFor(
   frames: readonly number[],
   breaks: readonly TimeBreak[],
@@ -202,7 +208,6 @@ function ticksFor(
   return ticks.toSorted((a, b) => a.frame - b.frame)
 }
 
-/** The height of the axis. */
 export const AXIS_HEIGHT = 30
 
 /** Draws the axis: ticks, their times, and the durations of breaks. */
