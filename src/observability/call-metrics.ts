@@ -1,4 +1,4 @@
-/** The metrics of calls: those of services, and those of stores. */
+/** The metrics of service calls and store calls. */
 import type { CallStats } from '../common/model/stats.ts'
 import { storeCallOf } from '../raft/replication/admin/store-meters.ts'
 import type { Metric, Sample, Snapshot } from './metric.ts'
@@ -7,12 +7,15 @@ const OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
 
 type Labelled = readonly [calls: CallStats, labels: Readonly<Record<string, string>>]
 
-/** They have no values at a node without calls and handlers. */
+/** The metrics of service calls. They have no samples on a node without calls or handlers. */
 export const CALL_METRICS: readonly Metric[] = metricsOf('', 'calls', ({ stats: { calls = [] } }) =>
   calls.map((one) => [one, { side: one.side, kind: one.kind, name: one.name }]),
 )
 
-/** They have no values until a store of the node is used. Its calls never count as waiting. */
+/**
+ * The metrics of store calls, without samples until a store is used. Store calls never count as
+ * waiting.
+ */
 export const STORE_CALL_METRICS: readonly Metric[] = metricsOf(
   'store.',
   'store calls',

@@ -1,9 +1,9 @@
-/** The series of the dead letter counter. */
+/** The time series of the dead letter counter. */
 import type { DeadReason, Outcome } from '../common/model/dead-letter.ts'
 import type { Stats } from '../common/model/stats.ts'
 
 const NEVER_SENT: readonly Outcome[] = ['not-delivered']
-/** With `onRestart: 'resend'`, even a queued envelope may have been sent before. */
+/** Both outcomes. With `onRestart: 'resend'`, even a queued envelope may have been sent before. */
 const EITHER: readonly Outcome[] = ['not-delivered', 'unknown']
 
 const OUTCOMES: Readonly<Record<DeadReason, readonly Outcome[]>> = {
@@ -29,7 +29,10 @@ interface DeadLetterSample {
   readonly value: number
 }
 
-/** Includes every possible series as 0: Prometheus sees no increase in a series' first value. */
+/**
+ * Returns every possible series, even at 0, because Prometheus sees no increase in a series' first
+ * sample.
+ */
 export function deadLetterSamples({ deadLetters }: Stats): readonly DeadLetterSample[] {
   const zeros = Object.entries(OUTCOMES).flatMap(([reason, outcomes]) =>
     outcomes.map((outcome) => ({ reason, outcome, count: 0 })),

@@ -1,4 +1,4 @@
-/** What a log says about the events and dead letters of a node. */
+/** Converts a node's events and dead letters to log records. */
 import { isBug } from '../common/handlers/failure-reports.ts'
 import type { DeadLetter } from '../common/model/dead-letter.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
@@ -11,23 +11,23 @@ import type { ReplicaState } from '../raft/replication/admin/report.ts'
 /** The levels that `logTo` uses. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
-/** One line of a log. Records with the same level, text, peer, reason and place of their error are repetitions. */
+/** One log line. `RepeatLimit` defines which records count as repeats. */
 export interface LogRecord {
   readonly level: LogLevel
-  /** The same for all records of a kind. */
+  /** The message, which is constant for each kind of record. */
   readonly text: string
   readonly fields: LogFields
 }
 
-/** What differs between the records of a kind. */
+/** The structured fields of a log record. */
 export interface LogFields {
-  /** The other node. Loggers often have the id of the process as `pid`. */
+  /** The other node's pid. Not named `pid`, which loggers often use for the process id. */
   readonly peer?: number | undefined
   readonly reason?: string | undefined
   readonly [name: string]: unknown
 }
 
-/** Returns the record of an event. */
+/** Returns the log record for an event. */
 export function recordOfEvent(event: NodeEvent): LogRecord {
   const [level, text] = levelAndText(event)
   const { type: _, ...rest } = event as { readonly type: string; readonly pid?: number }
@@ -42,13 +42,14 @@ export function recordOfEvent(event: NodeEvent): LogRecord {
 
 const ROUTINE = new Set<DeadLetter['reason']>(['closed', 'expired', 'peer-restarted'])
 
-/** Returns the record of a dead letter, without its message: that may be confidential. */
+/** Returns the log record for a dead letter. It omits the message, which may be confidential. */
 export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
   const { envelope, reason, outcome, detail } = deadLetter
-  // An invalid envelope may be anything.
+  // An invalid envelope can be any value.
   const { pid: peer, msgId } = (envelope ?? {}) as Partial<DeadLetter['envelope']>
   const fields = { peer, msgId, reason, outcome, ...(detail === undefined ? {} : { detail }) }
-  // Groups repeat their messages, and lose some at every restart of a member.
+  // Log routine Raft losses as debug: Raft resends messages, and loses some at every member
+  // restart.
   const isRoutine = GROUP_CHANNELS.includes(deadLetter.channel ?? '') && ROUTINE.has(reason)
   return {
     level: isRoutine ? 'debug' : 'warn',
@@ -58,8 +59,8 @@ export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
 }
 
 /**
- * Returns the record of a failed call. An error may quote a payload, so the record has only that of a
- * bug in a handler, whose stack is nowhere else.
+ * Returns the log record for a failed call. The error is omitted, since it may quote a payload. The
+ * exception is a bug in a handler, whose stack appears nowhere else.
  */
 export function recordOfCall(
   { side, kind, name }: Pick<CallMeter, 'side' | 'kind' | 'name'>,
@@ -71,9 +72,9 @@ export function recordOfCall(
   return { level: 'warn', text: 'call failed', fields }
 }
 
-/** It takes back the warnings about a lost peer. */
+/** The log message that resolves earlier warnings about a lost peer. */
 export const ALL_ARRIVED = 'peer is back, and all topic messages and broadcasts have arrived'
-/** It replaces `ALL_ARRIVED` on a node with bus topics, whose losses nobody counts. */
+/** Replaces `ALL_ARRIVED` on a node with bus topics, whose losses are not tracked. */
 export const KEPT_ARRIVED =
   "peer is back, and the kept messages have arrived: topics with via: 'bus' may have a gap"
 
@@ -84,7 +85,9 @@ const TALLY_TEXTS: Partial<Record<TallyType, string>> = {
   'lease-lost': 'lease lost',
 }
 
-/** Returns undefined for what has a record of its own, or needs none. */
+/**
+ * Returns the log record for a counted event, or undefined if it is logged elsewhere or not at all.
+ */
 export function recordOfTally(type: TallyType, name: string): LogRecord | undefined {
   const text = TALLY_TEXTS[type]
   return text === undefined ? undefined : { level: 'warn', text, fields: { name } }
@@ -101,7 +104,7 @@ const STATE_LEVELS: Partial<Record<ReplicaState, LogLevel>> = {
   failed: 'error',
 }
 
-/** Returns the record of something that has happened to a replica. */
+/** Returns the log record for a replica event. */
 export function recordOfReplica(event: ReplicaLogEvent): LogRecord {
   const record = (level: LogLevel, text: string, fields: LogFields): LogRecord => {
     return { level, text, fields: { group: event.group, ...fields } }

@@ -88,7 +88,7 @@ export function logTo(
   return logRecords(node, node.events, write, options)
 }
 
-/** Gives the records of a node to `write`, with their repetitions bounded, until it has closed. */
+/** Passes a node's log records to `write`, with repeats rate-limited, until the node has closed. */
 export function logRecords(
   node: Pick<ClusterNode, 'pid' | 'deadLetters'>,
   events: Observable<NodeEvent>,
@@ -145,7 +145,7 @@ export function logRecords(
   log.add(
     node.deadLetters.subscribe({
       next: (deadLetter) => limit.add(recordOfDeadLetter(deadLetter)),
-      // Dead letters complete last.
+      // Stop logging here, because `deadLetters` is the last stream to complete.
       complete: () => log.unsubscribe(),
     }),
   )

@@ -8,12 +8,12 @@ import type { TallyReport } from '../common/ports/facilities/tallies.ts'
 /** One value of a metric, and the labels that distinguish it. */
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>
-  /** The part of a histogram. */
+  /** Which series of a histogram this sample belongs to. */
   readonly suffix?: '_bucket' | '_sum' | '_count'
   readonly value: number
 }
 
-/** The counters and link states of one moment. */
+/** A node's counters and link states at one moment. */
 export interface Snapshot {
   readonly stats: Stats
   /** The links, except those to occasional clients. */
@@ -21,20 +21,20 @@ export interface Snapshot {
   readonly replicas: readonly ReplicaReport[]
   readonly tallies: readonly TallyReport[]
   readonly jobs: readonly JobReport[]
-  /** How many members an instance misses; undefined for any other node. */
+  /** The number of listed members that cannot be reached. Undefined without `joinCluster`. */
   readonly missing: number | undefined
-  /** Whether the look-ups of an instance keep failing; undefined for any other node. */
+  /** Whether DNS lookups keep failing. Undefined without `joinCluster`. */
   readonly isLookUpFailing: boolean | undefined
   readonly hasUnusablePeers: boolean
   readonly deadPaths: number
-  /** See `hungProviders`. */
+  /** Whether each provider's slots are all held by abandoned handlers: see `hungProviders`. */
   readonly hung: ReadonlyMap<Pick<CallStats, 'kind' | 'name'>, boolean>
   readonly storeCalls: readonly CallStats[]
-  /** See `expectErrors`. */
+  /** The error codes passed to `expectErrors`. */
   readonly expected: ReadonlySet<string>
 }
 
-/** A metric, by the name that OpenTelemetry gives it. */
+/** A metric definition, with its OpenTelemetry name. */
 export interface Metric {
   readonly name: string
   /** A counter only grows while the process lives. */

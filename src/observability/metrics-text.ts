@@ -57,7 +57,9 @@ export function metricsText(node: MeasuredNode, options: MetricsOptions = {}): s
   return families.join('')
 }
 
-/** By the naming conventions of Prometheus: dots, then the unit, then `_total`. */
+/**
+ * Returns the Prometheus name: underscores for dots, then the unit, then `_total` for a counter.
+ */
 function prometheusName({ name, type, unit }: Metric): string {
   const unitSuffix = unit === 's' ? '_seconds' : ''
   return `${name.replaceAll('.', '_')}${unitSuffix}${type === 'counter' ? '_total' : ''}`
@@ -68,7 +70,7 @@ function labelsText(labels: Readonly<Record<string, string>>): string {
   return `{${pairs.join(',')}}`
 }
 
-/** A config may give a cluster any name. */
+/** Escapes a label value, since a cluster name may contain any character. */
 function escapeLabel(value: string): string {
   return value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')
 }

@@ -1,4 +1,4 @@
-/** The metrics of a node: one table for the text of Prometheus and for OpenTelemetry. */
+/** The metrics of a node, defined once for both Prometheus and OpenTelemetry. */
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LinkState } from '../common/model/peer.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
@@ -19,11 +19,11 @@ import { replicaReports } from '../raft/replication/admin/node-replicas.ts'
 /** The part of a node that its metrics are read from. */
 export type MeasuredNode = Pick<ClusterNode, 'cluster' | 'pid' | 'links' | 'stats'>
 
-/** The metrics that every channel has, too. */
+/** Matches the metrics that are also reported per channel. */
 const BY_CHANNEL = /^rx_cluster\.(envelopes|dead_letters|pauses|peer)\b/
 const LINK_STATES: readonly LinkState[] = ['connecting', 'up', 'unresponsive', 'down']
 
-/** The metrics of a node as a whole: their number does not depend on that of its peers. */
+/** The node-wide metrics, whose cardinality does not grow with the number of peers. */
 export const NODE_METRICS: readonly Metric[] = [
   total('envelopes.sent', 'Envelopes sent, counted once per receiver', ({ sent }) => sent),
   total('envelopes.delivered', 'Envelopes that were delivered', ({ delivered }) => delivered),
@@ -137,7 +137,7 @@ export const NODE_METRICS: readonly Metric[] = [
   },
 ]
 
-/** The metrics of streams, topics and presence. They have no values until the first use. */
+/** The metrics of streams, topics and presence. They have no samples until first use. */
 export const FLOW_METRICS: readonly Metric[] = [
   {
     name: 'rx_cluster.paths.down',
@@ -226,7 +226,7 @@ export const PEER_METRICS: readonly Metric[] = [
   },
 ]
 
-/** Returns the metrics that `peers` asks for. */
+/** Returns all metrics, including the per-peer ones if `peers` is true. */
 export function metricsFor(peers: boolean): readonly Metric[] {
   const always = [
     ...NODE_METRICS,
@@ -240,7 +240,7 @@ export function metricsFor(peers: boolean): readonly Metric[] {
   return metrics.map((metric) => (BY_CHANNEL.test(metric.name) ? withChannels(metric) : metric))
 }
 
-/** Adds the values of each channel, with its name as the label `channel`. */
+/** Adds samples for each channel, with its name as the label `channel`. */
 function withChannels(metric: Metric): Metric {
   const read = (snapshot: Snapshot): readonly Sample[] => [
     ...metric.read(snapshot),
@@ -253,7 +253,7 @@ function withChannels(metric: Metric): Metric {
   return { ...metric, read }
 }
 
-/** Reads everything at one moment, so that the values fit each other. */
+/** Reads all values at one moment, so that they are consistent. */
 export function takeSnapshot(node: MeasuredNode): Snapshot {
   const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
   const stats = node.stats()
@@ -270,12 +270,12 @@ export function takeSnapshot(node: MeasuredNode): Snapshot {
     deadPaths: deadPaths(stats.flow && findFlow(node.links), node.links.value).length,
     hung: hungProviders(stats.calls && findFlow(node.links)),
     storeCalls: storeMetersOf(node.links)?.stats() ?? [],
-    // Only the codes that the application expects, so that a released series keeps its labels.
+    // Use only the codes from `expectErrors`, so that existing time series keep their labels.
     expected: servicesOf(node.links)?.tallies?.expected ?? new Set(),
   }
 }
 
-/** Returns the labels that every value of a node has: a process may run several nodes. */
+/** Returns the labels on all of a node's samples, since a process may run several nodes. */
 export function labelsOf({ cluster, pid }: MeasuredNode): Readonly<Record<string, string>> {
   return { cluster, pid: `${pid}` }
 }

@@ -1,4 +1,4 @@
-/** The problems that one node can see, by the rules of the dashboard. */
+/** Finds the problems that one node can see, with the same rules as the dashboard. */
 import { type NodeStatus, STATUS_MS } from '../status/node-status.ts'
 import { type NodeReport, groupBy } from '../problems/evidence.ts'
 import { ProblemLog } from '../problems/problem-log.ts'
@@ -11,7 +11,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import { nodePart, servicesOf } from '../common/ports/node-services.ts'
 import { systemDate } from '../common/runtime/system.ts'
 
-/** Bounds the samples from which rates are computed. Samples are taken only on demand. */
+/** Limits on the status samples kept for computing rates. Samples are taken only on demand. */
 const SAMPLES = { max: 10, ageMsMax: 60_000 } as const
 
 /** Something that is wrong now. */
@@ -40,7 +40,7 @@ const observerOf = nodePart((node: ClusterNode) => ({
 }))
 
 /**
- * Returns the gravest problem first, and none for an object that only looks like a node.
+ * Returns a node's problems, most severe first. A mock node has none.
  *
  * @param links the links that count towards readiness
  */
@@ -64,7 +64,7 @@ export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): Health
     nodes: [{ pid: node.pid, state: 'up', status } as const, ...peers],
     recent: new Map([[node.pid, samples]]),
     claims: new Map(),
-    // Certificates expire by the calendar.
+    // Use wall-clock time, for certificate expiry.
     nowMs: systemDate().getTime(),
   }
   const calls = groupBy(callsOf(node.pid, samples), keyOf)
@@ -80,7 +80,8 @@ export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): Health
       ...(cause && { cause }),
       text,
       ...(next && { next }),
-      // The other voters may be running, and then a recovery would split the group.
+      // During a NATS outage, do not advise a recovery: the other voters may be running, so it
+      // would split the group.
       ...(outage && type === 'no-leader' && { next: `Restore the connection to NATS: ${outage}.` }),
       ageMs: Math.round(nowMs - sinceMs),
     }

@@ -1,9 +1,9 @@
-/** Bounds the records that repeat: a peer that is down can yield thousands in a second. */
+/** Rate-limits repeated log records. A peer that is down can cause thousands per second. */
 import { type SchedulerLike, type Subscription, timer } from 'rxjs'
 import type { LogRecord } from './log-records.ts'
 import { throwSiteOf } from '../common/ports/facilities/error-reports.ts'
 
-/** The repetitions of one record in the present interval. */
+/** The repeats of one record in the current interval. */
 interface Repetitions {
   latest: LogRecord
   count: number
@@ -11,8 +11,8 @@ interface Repetitions {
 }
 
 /**
- * Writes the first record of its kind at once. Counts those that repeat it in the interval after
- * it, and writes the latest of them at the end, with their number as `repeated`.
+ * Writes the first occurrence of a record at once, and only counts its repeats for one interval.
+ * Then it writes the latest repeat, with the count in `repeated`.
  */
 export class RepeatLimit {
   readonly #write: (record: LogRecord) => void
@@ -30,7 +30,7 @@ export class RepeatLimit {
     const { level, text, fields } = record
     const { peer, reason, group, leader, voters, name, side, err } = fields
     const about = `${reason} ${group} ${leader} ${voters} ${name} ${side} ${throwSiteOf(err)}`
-    // The pid of an invalid envelope may be anything, also what JSON cannot express.
+    // Use `peer` only if it is a number: an invalid envelope's pid can be any value.
     const key = `${level} ${text} ${typeof peer === 'number' ? peer : typeof peer} ${about}`
     const repetitions = this.#repetitions.get(key)
     if (repetitions === undefined) {
@@ -43,7 +43,7 @@ export class RepeatLimit {
     }
   }
 
-  /** Writes what was counted, and stops all timers. */
+  /** Flushes the pending repeats, and stops all timers. */
   end(): void {
     for (const key of [...this.#repetitions.keys()]) this.#endOf(key)
   }

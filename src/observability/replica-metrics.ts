@@ -9,7 +9,7 @@ import type { Metric } from './metric.ts'
 
 const ROLES = ['leader', 'follower', 'pre-candidate', 'candidate']
 
-/** They have no values at a node without replicas. */
+/** These metrics have no samples on a node without replicas. */
 export const REPLICA_METRICS: readonly Metric[] = [
   oneOf('state', REPLICA_STATES),
   {

@@ -1,4 +1,4 @@
-/** The metrics of what fails, is dropped or restarts. Most have no values until the first case. */
+/** The metrics of failures, drops and restarts. Most have no samples until the first occurrence. */
 import type { TallyType } from '../common/ports/facilities/tallies.ts'
 import type { Metric, Snapshot } from './metric.ts'
 
@@ -27,7 +27,7 @@ export const TALLY_METRICS: readonly Metric[] = [
         return { labels: { kind, name }, value: total }
       }),
   },
-  // Prometheus has a label `job` of its own.
+  // Use the label `name`, because Prometheus reserves `job`.
   counter('jobs.started', 'Jobs that this node has started', 'job-started', 'name'),
   counter('jobs.failed', 'Jobs that have ended with an error', 'job-failed', 'name'),
   {
