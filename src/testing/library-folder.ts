@@ -1,30 +1,30 @@
-/** Finds the folder of this library, which a bundle does not have. */
+/** Finds this library's folder on disk. There is none if the library is bundled. */
 import Module from 'node:module'
 
 const THIS_FILE = /testing\/library-folder\.\w+$/
 
-/** The URL of this module; a bundle of CommonJS has none. */
+/** The URL of this module, or undefined in a CommonJS bundle. */
 export const MODULE_URL = import.meta.url as string | undefined
 
-/** The URL of the folder of this library, with a slash at its end; undefined in a bundle. */
+/** The URL of this library's folder with a trailing slash, or undefined in a bundle. */
 export const LIBRARY_FOLDER =
   MODULE_URL !== undefined && THIS_FILE.test(MODULE_URL)
     ? MODULE_URL.replace(THIS_FILE, '')
     : undefined
 
 /**
- * Returns the URL of a module of this library; undefined in a bundle.
- *
- * @param path from the folder of the library, without the extension: `.ts` in the sources, `.js`
- *   when compiled
+ * Returns the URL of one of this library's modules, or undefined in a bundle.
+ * @param path relative to the library's folder, and without the extension, which is `.ts` in the
+ *   sources and `.js` when compiled
  */
 export function libraryModule(path: string): URL | undefined {
   if (MODULE_URL === undefined || LIBRARY_FOLDER === undefined) return undefined
   return new URL(`${path}${MODULE_URL.slice(MODULE_URL.lastIndexOf('.'))}`, LIBRARY_FOLDER)
 }
 
-/** Returns the `require` of a file. */
+/** Returns a `require` function that resolves relative to `file`. */
 export function requireFrom(file: string): NodeJS.Require {
-  // webpack replaces `createRequire` wherever it sees the name, with a loader that lacks the module.
+  // Look `createRequire` up dynamically. Wherever webpack sees the name, it substitutes a loader
+  // that cannot find the module.
   return Reflect.get(Module, 'createRequire')(file)
 }

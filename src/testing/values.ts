@@ -1,22 +1,27 @@
-/** How checks, models, diagrams and pages compare and show the values of an application. */
+/** Compares and formats application values, for checks, models, diagrams and pages. */
 import { isAnyArrayBuffer, isBoxedPrimitive, isRegExp } from 'node:util/types'
 import { isBytes, isDate, isError, isMap, isPlainObject, isSet } from '../common/base/built-ins.ts'
 import { toJson } from '../common/codec/json-message.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 
-/** An object whose only key is a tag is wrapped, to tell it from the value with that tag. */
+/**
+ * Matches the tags that encode non-JSON values. A real object whose only key is such a tag is
+ * wrapped in `$object`, to avoid ambiguity.
+ */
 const TAG = /^\$(bigint|bytes|date|undefined|number|object|map|set)$/
 
 /** Returns the text for an object whose content cannot be read. */
 type OnOpaque = (value: object) => string
 
-/** The texts of immutable objects. The states of a model share most of their parts. */
+/**
+ * A cache of the texts of immutable objects. It pays off because a model's states share most of
+ * their parts.
+ */
 type Known = WeakMap<object, string>
 
 /**
- * Returns a text that is equal for equal values. The order of keys and of the items of a Map or Set
- * does not count, nor does a class or a field that is undefined. `toJSON` is honoured.
- *
+ * Returns a text that is equal for equal values. It ignores classes, undefined fields, and the
+ * order of object keys and of Map and Set items. It uses `toJSON` if present.
  * @throws ClusterError `INVALID_ARGUMENT` for an object with only private fields, unless `onOpaque`
  *   is given
  */
@@ -24,7 +29,10 @@ export function keyOf(value: unknown, onOpaque: OnOpaque = refuse): string {
   return write(value, true, onOpaque, [])
 }
 
-/** Like `keyOf`, but the order of an object's keys counts, because a model's `step` may read it. */
+/**
+ * Like `keyOf`, but key order and undefined fields matter, because a model's `step` may depend on
+ * them.
+ */
 export function stateKeyOf(state: unknown, onOpaque: OnOpaque, known: Known): string {
   return write(state, false, onOpaque, [], known)
 }
@@ -34,7 +42,7 @@ export function isSame(a: unknown, b: unknown): boolean {
   return a === b || keyOf(a) === keyOf(b)
 }
 
-/** Returns a value as JSON, with the tags of `toJson` and with `$map` and `$set`. Never throws. */
+/** Converts a value to JSON, using the tags of `toJson` plus `$map` and `$set`. Never throws. */
 export function jsonOf(value: unknown): unknown {
   try {
     return JSON.parse(write(value, false, (one) => `${classOf(one)} that cannot be shown`, []))
@@ -43,17 +51,20 @@ export function jsonOf(value: unknown): unknown {
   }
 }
 
-/** Writes a value on one line. */
+/** Formats a value on one line. */
 export function textOf(value: unknown): string {
   return withUndefined(JSON.stringify(jsonOf(value)))
 }
 
-/** Spells out `undefined` in JSON text. A string cannot match, because its quotes are escaped. */
+/**
+ * Replaces the `$undefined` tag in JSON text with `undefined`. The contents of a string cannot
+ * match, because its quotes are escaped.
+ */
 export function withUndefined(json: string): string {
   return json.replaceAll('{"$undefined":true}', 'undefined')
 }
 
-/** @param path the objects that contain the value */
+/** @param path the enclosing objects, used to detect cycles */
 function write(
   value: unknown,
   isKey: boolean,
@@ -75,7 +86,7 @@ function write(
     write(inner, isKey, onOpaque, path, known),
   )
   path.pop()
-  // The text of a cycle depends on where it is entered.
+  // Do not cache a cycle, because its text depends on where it is entered.
   if (known && path.length > 1 && !text.includes('$circular')) known.set(value, text)
   return text
 }
@@ -110,8 +121,9 @@ function writeObject(
 }
 
 /**
- * Tells an instance with hidden content from an empty one, such as `new Noop()`. JavaScript cannot
- * list private fields, so this reads the class's source. A false match only asks for a `toJSON`.
+ * Returns whether an object has only hidden content, as opposed to being empty like `new Noop()`.
+ * JavaScript cannot list private fields, so this inspects the class's source. A false positive only
+ * makes the user add a `toJSON`.
  */
 function isOpaque(value: object): boolean {
   if (Object.keys(value).length > 0 || ArrayBuffer.isView(value)) return false

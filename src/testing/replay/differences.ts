@@ -11,9 +11,8 @@ export interface Differences<T> {
 /**
  * Compares two lists.
  *
- * A common beginning and a common end are equal. In between, items are matched without regard to
- * order. If all of those match, only their order differs, and all of them count as differences.
- *
+ * Their common prefix and suffix are skipped, and the remaining items are matched regardless of
+ * order. If all of these match, only their order differs, and they are all reported as differences.
  * @param keyOf items with the same key are equal
  */
 export function differencesOf<T>(

@@ -1,6 +1,7 @@
 /**
- * What an application has sent through streams, services, topics and presence. Their packets cannot
- * be compared: timing decides how values are batched, and when demand and records are exchanged.
+ * Compares what an application has sent through streams, services, topics and presence. The raw
+ * packets cannot be compared, because timing decides how values are batched, and when demand and
+ * announcements are exchanged.
  */
 import { isBytes } from '../../common/base/built-ins.ts'
 import { CellCodec } from '../../services/flow/association/cells.ts'
@@ -14,10 +15,10 @@ import { MessageKeys } from './message-keys.ts'
 
 /** One value, or the completion of a stream. */
 interface Item {
-  /** Only items of one lane have an order. */
+  /** The sequence that the item belongs to. Order is compared only within a lane. */
   readonly lane: string
   readonly key: string
-  /** The envelope that ends its packet. */
+  /** The last envelope of the packet that contains the item. */
   readonly event: SentEvent
 }
 
@@ -25,28 +26,34 @@ export function isFlow(event: NodeTraceEvent): boolean {
   return 'channel' in event && event.channel === FLOW_CHANNEL
 }
 
-/** Returns whether an envelope is the first in its direction since the nodes were introduced. */
+/**
+ * Returns whether an envelope is the first in its direction of a new association, the state that
+ * two nodes share for streams, topics and presence.
+ */
 export function beginsAssociation({ msg }: SentEvent | ReceivedEvent): boolean {
   return Array.isArray(msg) && msg[2] === 0
 }
 
-/** Returns the epochs of an envelope's sender and receiver. An unknown one is 0. */
+/** Returns the epochs of an envelope's sender and receiver, or 0 for an unknown epoch. */
 export function epochsOf({ msg }: SentEvent | ReceivedEvent): { epoch: number; toEpoch: number } {
   const [epoch = 0, toEpoch = 0] = Array.isArray(msg) ? (msg as number[]) : []
   return { epoch, toEpoch }
 }
 
-/** Joins recorded envelopes to packets. */
+/** Reassembles packets from recorded envelopes. */
 export class PacketReader {
   readonly #codec: CellCodec
-  /** By peer and direction, the parts of an unfinished packet. */
+  /** The parts of each incomplete packet, keyed by peer and direction. */
   readonly #parts = new Map<string, Uint8Array[]>()
 
   constructor({ limits }: Recording) {
     this.#codec = new CellCodec(limits)
   }
 
-  /** Returns the messages of the packet that an envelope ends. */
+  /**
+   * Adds an envelope. Returns the packet's messages if the envelope completes it, or else an empty
+   * list.
+   */
   read(event: SentEvent | ReceivedEvent): Message[] {
     const [, , , isLast, bytes] = Array.isArray(event.msg) ? (event.msg as unknown[]) : []
     const link = event.type === 'sent' ? `to ${event.to}` : `from ${event.from}`
@@ -58,7 +65,10 @@ export class PacketReader {
   }
 }
 
-/** Compares the sends to one peer. @returns the envelopes whose content differs */
+/**
+ * Compares the recorded and replayed sends to one peer. @returns the envelopes whose content
+ * differs
+ */
 export function compareFlow(
   recording: Recording,
   pid: Pid,
@@ -71,7 +81,10 @@ export function compareFlow(
   return { missing: eventsOf(missing), added: eventsOf(added) }
 }
 
-/** Returns why this traffic may differ although the protocol is the recorded one. */
+/**
+ * Returns reasons why stream, service, topic or presence traffic may differ even with the correct
+ * protocol.
+ */
 export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEvent[]): string[] {
   const traffic = 'streams, services, topics or presence'
   const reasons: string[] = []
@@ -117,7 +130,8 @@ function itemsIn(events: readonly SentEvent[], recording: Recording, keys: Messa
       return keys.of(message).map((key) => ({ lane, key, event, message }))
     }),
   )
-  // Whether a fetch repeats a message that went out live depends on its stamp.
+  // Ignore fetched copies of messages that were also published live. Whether a fetch repeats one
+  // depends on its timestamp.
   const published = items.filter(({ message }) => message.fields[0] === MESSAGE.publish)
   const live = new Set(published.map(({ key }) => key))
   return items
@@ -125,7 +139,10 @@ function itemsIn(events: readonly SentEvent[], recording: Recording, keys: Messa
     .toSorted((a, b) => Number(a.lane > b.lane) - Number(a.lane < b.lane))
 }
 
-/** An answer has the id that its recorded caller chose. Other messages are known by their names. */
+/**
+ * Returns the sequence within which a message is compared. Replies are grouped by the id that the
+ * recorded caller chose, and other messages by their type and names.
+ */
 function laneOf({ fields }: Message): string {
   const [type, id] = fields
   if (type === MESSAGE.values || type === MESSAGE.end) return `answer ${id}`

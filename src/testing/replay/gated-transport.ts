@@ -1,4 +1,4 @@
-/** The transport of a replayed node: connects only while the recorded link is up. */
+/** The transport of a replayed node, which connects only while the recorded link is up. */
 import type {
   Binding,
   ConnectionHandler,
@@ -13,7 +13,7 @@ import { scriptedPeerEndpoint } from './scripted-peer.ts'
 
 type ScheduleMicrotask = (work: () => void) => void
 
-/** A connection that is established once it is allowed. */
+/** A connection that stays pending until `establish` is called. */
 class GatedConnection implements Connection {
   readonly #microtask: ScheduleMicrotask
   readonly #handler: ConnectionHandler
@@ -42,8 +42,8 @@ class GatedConnection implements Connection {
 }
 
 /**
- * Holds back connections to a peer until `allow`, and closes them at `block`. So the states in the
- * node's `links` change at the recorded times.
+ * Delays connections to a peer until `allow`, and closes them on `block`. The node's `links`
+ * therefore change state at the recorded times.
  */
 export class GatedTransport implements Transport {
   readonly name = 'replay'
@@ -51,13 +51,16 @@ export class GatedTransport implements Transport {
   readonly #microtask: ScheduleMicrotask
   readonly #pidAt: (endpoint: string) => Pid | undefined
   readonly #allowed = new Set<Pid>()
-  /** Each connection to a peer, with the function that establishes it. */
+  /** The connections to each peer, each with the function that establishes it. */
   readonly #connections = new Map<
     Pid,
     Map<GatedConnection, (handler: ConnectionHandler) => Connection>
   >()
 
-  /** @param pidAt returns the peer at an endpoint; undefined: the connection never opens */
+  /**
+   * @param pidAt returns the peer at an endpoint. If it returns undefined, the connection never
+   *   opens
+   */
   constructor(
     inner: Transport,
     microtask: ScheduleMicrotask,
@@ -91,13 +94,13 @@ export class GatedTransport implements Transport {
     return connection
   }
 
-  /** Establishes the connections to a peer, now and later. */
+  /** Establishes the pending and future connections to a peer. */
   allow(pid: Pid): void {
     this.#allowed.add(pid)
     for (const [connection, connect] of this.#connectionsTo(pid)) connection.establish(connect)
   }
 
-  /** Closes the connections to a peer, and holds back later ones. */
+  /** Closes the connections to a peer, and keeps new ones pending. */
   block(pid: Pid): void {
     this.#allowed.delete(pid)
     for (const connection of [...this.#connectionsTo(pid).keys()]) connection.close(0)

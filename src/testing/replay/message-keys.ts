@@ -1,4 +1,7 @@
-/** Turns the values of a message into keys that are equal if the application has sent the same. */
+/**
+ * Turns a message's values into comparison keys, which are equal if the application sent the same
+ * data.
+ */
 import { type Bytes, CellCodec } from '../../services/flow/association/cells.ts'
 import { MESSAGE, type Message, tryDecode } from '../../services/flow/association/packet.ts'
 import { FETCH } from '../../services/flow/retained/fetching/fetch.ts'
@@ -8,14 +11,16 @@ import type { Recording } from '../../node/recording/recording.ts'
 
 const FETCH_SERVICE = serviceId(FETCH.kind, FETCH.name).wire
 
-/** The keys of what is sent to one peer. They leave out stamps, which come from the clock. */
+/**
+ * Computes the keys for messages sent to one peer. They omit timestamps, which differ in a replay.
+ */
 export class MessageKeys {
   readonly #codec: CellCodec
   readonly #incarnation: string
   /** The ids of the streams by which the peer has fetched retained messages. */
   readonly #fetches: ReadonlySet<unknown>
 
-  /** @param received the messages from that peer */
+  /** @param received the messages received from that peer */
   constructor({ limits, incarnation }: Recording, received: readonly Message[]) {
     this.#codec = new CellCodec(limits)
     this.#incarnation = incarnation
@@ -26,7 +31,10 @@ export class MessageKeys {
     return type === MESSAGE.values && this.#fetches.has(id)
   }
 
-  /** A failure shows as a missing completion. Its code may only say that the node has closed. */
+  /**
+   * Returns a message's keys. A failed stream has no key and shows up as a missing completion,
+   * since its error code may only mean that the node has closed.
+   */
   of(message: Message): string[] {
     const [type, , , code] = message.fields
     if (type === MESSAGE.end) return code === undefined ? ['complete'] : []
@@ -42,7 +50,7 @@ export class MessageKeys {
     return keyOf(unstamped === undefined ? cell : this.#codec.encode(unstamped))
   }
 
-  /** Leaves out the checksums, which cover stamps. */
+  /** Returns the key of a fetch request, without its checksums, which depend on timestamps. */
   #ofFetchRequest(cell: Bytes): string {
     const request = tryDecode(this.#codec, cell, false)
     if (!FETCH.request(request)) return keyOf(cell)
@@ -50,7 +58,10 @@ export class MessageKeys {
     return `fetch ${topic} ${pattern} ${more}`
   }
 
-  /** Timing decides the clock and the queue in the head of an answer, and the age of an entry. */
+  /**
+   * Returns the key of a value in a fetch reply, without the fields that depend on timing: the
+   * clock and queue in the reply's header, and an entry's age.
+   */
   #ofFetched(cell: Bytes): string {
     const fetched = tryDecode(this.#codec, cell, false)
     if (!FETCH.value(fetched) || fetched[1] !== this.#incarnation) return keyOf(cell)

@@ -4,7 +4,10 @@ import type { Peer } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 
-/** An incarnation that starts just after the event with index `afterIndex`; -1: at the start. */
+/**
+ * An incarnation that starts just after the event at `afterIndex`, or at the beginning if that is
+ * -1.
+ */
 export interface PeerIncarnation {
   readonly pid: Pid
   readonly incarnation: Incarnation
@@ -14,9 +17,9 @@ export interface PeerIncarnation {
 /**
  * Returns when each incarnation of each peer starts.
  *
- * A later incarnation starts when the link went down after the last message of the one before. If
- * it did not go down, it starts right before its own first message. A peer that sent nothing gets a
- * synthetic incarnation.
+ * A later incarnation starts when the link goes down after the previous incarnation's last message.
+ * If the link stays up, it starts just before its own first message. A peer that sent nothing gets
+ * a synthetic incarnation.
  */
 export function peerIncarnationsOf(recording: Recording): readonly PeerIncarnation[] {
   const { peers, events } = recording
@@ -50,7 +53,7 @@ export function peerIncarnationsOf(recording: Recording): readonly PeerIncarnati
   return [...synthetic, ...incarnations].toSorted((a, b) => a.afterIndex - b.afterIndex)
 }
 
-/** Returns every peer that the node ever had, with each of its endpoints; the latest last. */
+/** Returns every peer that the node ever had, with each of its endpoints, oldest first. */
 export function allPeersIn({ peers, events }: Recording): readonly Peer[] {
   return [...peers, ...events.flatMap((event) => (event.type === 'peers' ? event.peers : []))]
 }

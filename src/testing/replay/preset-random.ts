@@ -5,8 +5,8 @@ import type { Incarnation } from '../../common/model/envelope.ts'
 const HALF_LENGTH = 8
 
 /**
- * Returns numbers that give a node this incarnation, and then those of `random`. A node takes its
- * incarnation from its first two random numbers.
+ * Returns a random source that gives a node this incarnation, and then delegates to `random`. A
+ * node derives its incarnation from its first two random numbers.
  */
 export function presetRandom(incarnation: Incarnation, random: Random): Random {
   const halves = [incarnation.slice(0, HALF_LENGTH), incarnation.slice(HALF_LENGTH)]
@@ -15,8 +15,8 @@ export function presetRandom(incarnation: Incarnation, random: Random): Random {
 }
 
 /**
- * Random source of a replayed node: no back-off delay, and a different nonce on every call. The
- * numbers are close to 0 and all different.
+ * Returns the random source for a replayed node. Its numbers are close to 0, which removes back-off
+ * delays, and all different, which keeps nonces unique.
  */
 export function countingRandom(): Random {
   let calls = 0

@@ -1,10 +1,11 @@
 /**
- * Gives the replayed node the associations that the recorded node had.
+ * Makes the replayed node use the same epochs as the recorded node.
  *
- * Each envelope of streams, services, topics and presence names the epoch of its receiver, which
- * discards the envelope if it has another epoch: see `FlowPeer`. A node draws an epoch for each peer
- * that it meets, and a new one when it gives an association up. The replayed node would draw other
- * epochs, because no NATS server tells it whom to meet, and its scripted peers are never silent.
+ * An epoch identifies an association, the state that two nodes share for streams, services, topics
+ * and presence. Each such envelope carries its receiver's epoch, and is discarded if that does not
+ * match (see `FlowPeer`). A node picks an epoch for each peer that it meets, and a new one when it
+ * gives up an association. The replayed node would pick different epochs, because no NATS server
+ * introduces peers to it, and its scripted peers are never silent.
  */
 import type { Pid } from '../../common/model/pid.ts'
 import type { ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
@@ -12,18 +13,26 @@ import type { Association } from '../../services/flow/association/association.ts
 import { type FlowPeer, describeUnreachable } from '../../services/flow/association/flow-peer.ts'
 import { beginsAssociation, epochsOf } from './flow-content.ts'
 
-/** Follows the epochs of a recording, and lists the envelopes that the replay loses nevertheless. */
+/**
+ * Tracks the epochs in a recording, and lists the envelopes that the replayed node still discards.
+ */
 export class RecordedEpochs {
-  /** The envelopes that the recorded node has delivered, and the replayed node has discarded. */
+  /** The envelopes that the recorded node delivered, but the replayed node discarded. */
   readonly discarded = new Set<ReceivedEvent>()
-  /** By peer, the epoch in the last envelope that the recorded node has sent so far. */
+  /** The recorded node's epoch in its latest envelope to each peer. */
   readonly #epochs = new Map<Pid, number>()
-  /** By peer, the envelopes that have been added to `discarded` since that last envelope. */
+  /**
+   * The envelopes added to `discarded` since the recorded node last sent to their sender, keyed by
+   * peer.
+   */
   readonly #recent = new Map<Pid, ReceivedEvent[]>()
-  /** By peer, the replayed association that stands for the present recorded one. */
+  /** The replayed association that corresponds to the current recorded one, keyed by peer. */
   readonly #associations = new Map<Pid, Association | undefined>()
 
-  /** Ends the replayed association if a new epoch shows that the recorded node has given it up. */
+  /**
+   * Handles a recorded send. If its new epoch shows that the recorded node gave up the association,
+   * ends the replayed one too.
+   */
   sent(event: SentEvent, peer: FlowPeer | undefined): void {
     const { to } = event
     const { epoch, toEpoch } = epochsOf(event)
@@ -31,18 +40,21 @@ export class RecordedEpochs {
     const formerEpoch = this.#epochs.get(to) ?? epoch
     this.#epochs.set(to, epoch)
     if (epoch === formerEpoch) return
-    // A node forgets its peer's epoch at a loss. If it knows that epoch again, envelopes have come
-    // after the loss, so the recorded node has discarded them too.
+    // A node forgets a peer's epoch when it loses the peer. If it knows the epoch again, the recent
+    // envelopes arrived after the loss. The recorded node discarded them too, so they are not
+    // differences.
     if (toEpoch !== 0) for (const one of recent) this.discarded.delete(one)
     if (peer?.association !== undefined && peer.association === this.#associations.get(to))
       peer.lose({ reason: 'peer-timeout', message: describeUnreachable(to, 0) })
   }
 
-  /** Calls `deliver` to hand an envelope to the replayed node, and notes what becomes of it. */
+  /**
+   * Calls `deliver` to pass an envelope to the replayed node, and records whether it was discarded.
+   */
   receive(event: ReceivedEvent, peer: FlowPeer | undefined, deliver: () => void): void {
     const { from } = event
     const { toEpoch } = epochsOf(event)
-    // The epoch is unknown if the recording has dropped its start.
+    // Assume a match if the epoch is unknown, as when the recording's start was dropped.
     const isCurrent = toEpoch > 0 && toEpoch === (this.#epochs.get(from) ?? toEpoch)
     if (peer === undefined || !isCurrent) return deliver()
     if (beginsAssociation(event)) peer.assumeEpoch(toEpoch)
@@ -56,7 +68,7 @@ export class RecordedEpochs {
     this.#recent.set(from, recent)
   }
 
-  /** Explains the discarded envelopes, if there are any. */
+  /** An explanation of the discarded envelopes, if there are any. */
   get reasons(): string[] {
     if (this.discarded.size === 0) return []
     return [

@@ -1,11 +1,15 @@
 /**
- * After the return of a peer, a node holds its calls until the peers have confirmed a version of its
- * records. The recorded confirmations may never reach that version: the recorded node may have run
- * another release, which counted differently or did not ask at all. So from the first return on, a
- * peer that has confirmed all that it was asked in the recording has done so in the replay too.
+ * Keeps a replayed node from holding a returning peer's calls longer than the recorded node did.
  *
- * The node also fetches first. A replay repeats no silence, so it can fetch at another time and miss
- * the recorded answer. A call therefore stops waiting for its peer when its recorded reply leaves.
+ * When a lost peer returns, a node holds its calls until the peers have confirmed the current
+ * version of the node's announcements. The recorded confirmations may never reach that version,
+ * because another release may have counted versions differently, or not asked at all. So after the
+ * first return, a peer with no outstanding confirmation in the recording is treated as confirmed in
+ * the replay.
+ *
+ * The node also fetches retained messages first. A replay does not reproduce silence, so it may
+ * fetch at a different time and miss the recorded answer. A held call is therefore released when
+ * its recorded reply is sent.
  */
 import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from '../../node/recording/recording.ts'
@@ -16,14 +20,16 @@ import type { Flow } from '../../services/flow/flow.ts'
 import type { EarlyRule } from '../../services/flow/streams/serving/call-gate.ts'
 import { PacketReader, beginsAssociation } from './flow-content.ts'
 
-/** Follows the recorded packets, and ends the waits that the recorded node did not have. */
+/** Tracks the recorded packets, and ends any wait that the recorded node did not have. */
 export class RecordedReturns {
   readonly #packets: PacketReader
-  /** By peer, the version that it has yet to confirm in the recording. */
+  /** The version that each peer has yet to confirm in the recording. */
   readonly #owed = new Map<Pid, unknown>()
-  /** The ids of the calls of a returning peer that the recorded node has answered. */
+  /** The ids of a returning peer's calls that the recorded node has answered. */
   readonly #answered = new WeakMap<Association, Set<unknown>>()
-  /** The early rules of `CallGate` that already include these calls. */
+  /**
+   * The `EarlyRule` functions that were installed here, and so already admit the answered calls.
+   */
   readonly #extended = new WeakSet<object>()
   #hasSeenReturn = false
 
@@ -31,7 +37,7 @@ export class RecordedReturns {
     this.#packets = new PacketReader(recording)
   }
 
-  /** @returns whether a held call may start now */
+  /** Handles a recorded send. @returns whether a held call may start now */
   sent(event: SentEvent, flow: Flow | undefined): boolean {
     let isReleased = false
     if (beginsAssociation(event)) this.#owed.delete(event.to)
@@ -44,9 +50,10 @@ export class RecordedReturns {
     return isReleased
   }
 
-  /** Call this before a packet is delivered. @returns what to run after its delivery */
+  /** Call this before a packet is delivered. @returns a function to call after the delivery */
   received(event: ReceivedEvent, { mesh, directory }: Flow): () => void {
-    // What the node asks because of this packet cannot have an answer yet.
+    // Read the version before the delivery, because a newer version that this packet causes cannot
+    // be confirmed yet.
     const { version } = directory
     let isDue = false
     for (const { fields } of this.#packets.read(event)) {

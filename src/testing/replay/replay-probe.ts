@@ -1,4 +1,4 @@
-/** The probe of a replayed node: emits its envelopes as trace events. */
+/** The probe of a replayed node, which emits its envelopes as trace events. */
 import type { DeadReason, Outcome } from '../../common/model/dead-letter.ts'
 import {
   type Envelope,
@@ -16,7 +16,7 @@ import { channelField } from '../../common/model/channel.ts'
 
 /** Emits a trace event for each envelope that is sent, dead-lettered or delivered. */
 export class ReplayProbe implements Probe {
-  /** Handles the events of the node; set when the node is open. */
+  /** Handles the node's events. Set once the node is open. */
   onEvent: (event: NodeEvent) => void = () => undefined
   readonly #eventFields: () => { readonly atMs: number; readonly pid: Pid }
   readonly #emit: (event: NodeTraceEvent) => void
@@ -58,7 +58,7 @@ export class ReplayProbe implements Probe {
 
   received(envelope: Envelope, bytes: () => Uint8Array, channel?: string): void {
     const borrowed = bytes()
-    // Decoded again, because the protocol may change the content of the envelope.
+    // Decode a fresh copy, because the protocol may mutate the envelope's content.
     const body = this.#codec.decode(borrowed, 0, borrowed.length)
     const isError = envelope.error !== undefined
     const error = isError ? toReplyError(body as ReplyError) : undefined

@@ -37,7 +37,7 @@ export interface Replay {
    */
   readonly sends: Differences<SentEvent>
   /**
-   * Why the replay can differ even with a correct protocol: some requests have not got their
+   * Why the replay can differ even with a correct protocol: some requests did not receive their
    * recorded replies, or stream, service, topic or presence traffic differs. Otherwise it is empty.
    */
   readonly reasons: readonly string[]
@@ -51,9 +51,9 @@ export interface ReplayOptions {
 
 /**
  * Replays a recording. The node has the recorded incarnation and limits, and runs `protocol`. Its
- * inbox emits the recorded envelopes (same pid, incarnation, `msgId`, headers, and message or error)
- * in the same order and at the same times, in virtual time. The `re` of a reply names the replayed
- * envelope that equals the one which it has answered.
+ * inbox emits the recorded envelopes (same pid, incarnation, `msgId`, headers, and message or
+ * error) in the same order and at the same times, in virtual time. A reply's `re` refers to the
+ * replayed counterpart of the envelope that it originally answered.
  *
  * Its peers are scripted: real nodes with the recorded incarnations, on a network without delay. At
  * the recorded times, each peer sends what the node received from it. All envelopes therefore pass
@@ -126,7 +126,7 @@ export function replayRecording(
   return { trace: world.trace, same: differences.length === 0, inbox, sends, reasons }
 }
 
-/** Returns the config of the node, as far as the recording contains it. */
+/** Rebuilds the node's config, as far as the recording contains it. */
 function configOf(recording: Recording): NodeConfig {
   const { pid, cluster, bind, limits, peers, dropped, events } = recording
   const firstSent = dropped === 0 ? undefined : events.find(isSent)
@@ -135,7 +135,7 @@ function configOf(recording: Recording): NodeConfig {
   }
   return {
     ...limits,
-    // The first envelope of the replay gets its recorded `msgId`.
+    // Give the replay's first envelope its recorded `msgId`.
     startMsgId: firstSent?.msgId ?? limits.startMsgId,
     pid,
     cluster,
@@ -146,7 +146,10 @@ function configOf(recording: Recording): NodeConfig {
   }
 }
 
-/** Drops the copies of broadcasts for occasional clients: a dashboard, for one, gets none. */
+/**
+ * Returns the sends, without the copies of broadcasts to occasional clients. Some clients, such as
+ * a dashboard, do not get those.
+ */
 function withoutOffers(recording: Recording, events: readonly NodeTraceEvent[]): SentEvent[] {
   const clients = new Set(
     allPeersIn(recording).flatMap((peer) => (peer.occasional ? peer.pid : [])),
@@ -156,7 +159,7 @@ function withoutOffers(recording: Recording, events: readonly NodeTraceEvent[]):
   return sent.filter(({ to, msgId }) => !clients.has(to) || !toMembers.has(msgId))
 }
 
-/** Compares per receiver: the order of sends to different peers does not matter. */
+/** Compares the sends per receiver, because the order across different peers does not matter. */
 function compareSends(
   recording: Recording,
   recorded: readonly SentEvent[],

@@ -1,4 +1,6 @@
-/** The world of a replay: a node in virtual time, with a gated transport and scripted peers. */
+/**
+ * The simulated environment of a replay: a node in virtual time, its transport, and scripted peers.
+ */
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import { GatedTransport } from './gated-transport.ts'
 import { MemoryNetwork } from '../../node/transports/memory/memory-network.ts'
@@ -50,14 +52,14 @@ export class ReplayWorld {
   readonly #process: SimProcess
   readonly #probe: ReplayProbe
   readonly #transport: GatedTransport
-  /** The state of each link, without its reason. */
+  /** The state of each link, ignoring its reason. */
   readonly #linkStates = new Map<Pid, LinkState>()
   #node: ClusterNode | undefined
   #endpoint = ''
   #subscription = new Subscription()
   #nondeterminism: Error | undefined
 
-  /** @param startMs initial time, by the clock of the recording */
+  /** @param startMs the initial time, on the recording's clock */
   constructor(recording: Recording, seed: number, startMs: number) {
     const { pid, startedAt } = recording
     this.#recording = recording
@@ -87,13 +89,12 @@ export class ReplayWorld {
     )
   }
 
-  /** Opens the node. */
   open(config: NodeConfig): void {
     const { pid, incarnation } = this.#recording
     const process = this.#process
     const environment = {
       ...environmentOf(process),
-      // Without back-off, the node always has a connection waiting at the gate.
+      // Disable back-off, so that the node always has a connection pending in `GatedTransport`.
       random: presetRandom(incarnation, countingRandom()),
     }
     const node = process.runAs(() =>
@@ -106,10 +107,11 @@ export class ReplayWorld {
     )
     this.#node = node
     this.trace.push({ ...this.#eventFields(), type: 'started', incarnation: node.incarnation })
-    // Not a subscription of `node.events`: it would hide errors that nothing else sees.
+    // Use the probe, because subscribing to `node.events` would suppress reports of unhandled
+    // errors.
     this.#probe.onEvent = (event) => {
       if (event.channel !== undefined || event.type !== 'link') return
-      // The reasons are those of this transport, not of the recorded one.
+      // Omit the reason, which comes from this transport and not from the recorded one.
       const change = { type: 'link', peer: event.pid, state: event.state } as const
       if (applyToLinks(this.#linkStates, change) === event.state) return
       this.trace.push({ ...this.#eventFields(), ...change })
@@ -134,7 +136,7 @@ export class ReplayWorld {
     this.finishEvent()
   }
 
-  /** Starts an incarnation of a peer, after crashing the one before. */
+  /** Starts an incarnation of a peer, after crashing the previous one. */
   startPeer({ pid, incarnation, afterIndex }: PeerIncarnation): void {
     this.#peers.get(pid)?.crash()
     this.finishEvent()
@@ -151,13 +153,13 @@ export class ReplayWorld {
     this.finishEvent()
   }
 
-  /** Runs all events up to a time. */
+  /** Runs all scheduled work up to `untilMs`. */
   advanceTo(untilMs: number): void {
     while (this.#clock.step(untilMs)) this.finishEvent()
     this.#clock.advanceTo(untilMs)
   }
 
-  /** Applies the input events of the recording; the protocol repeats the others. */
+  /** Applies a recorded event if it is an input. The protocol must reproduce the other events. */
   apply(event: NodeTraceEvent): void {
     if (event.type === 'link') {
       if (event.state === 'up' || event.state === 'idle') this.#transport.allow(event.peer)
@@ -184,7 +186,8 @@ export class ReplayWorld {
   #passSentPacket(event: SentEvent): void {
     const flow = findFlow(this.#node as ClusterNode)
     this.#process.runAs(() => this.epochs.sent(event, flow?.mesh.peers.get(event.to)))
-    // A released call starts in a task of its own, and this may be the last event.
+    // Run due tasks now, because a released call starts in its own task, and this may be the last
+    // event.
     if (this.#process.runAs(() => this.#returns.sent(event, flow))) this.advanceTo(event.atMs)
   }
 
@@ -223,7 +226,8 @@ export class ReplayWorld {
     if (current.size === peers.length && peers.every(isUnchanged)) return
     applyToLinks(this.#linkStates, { type: 'peers', peers })
     this.#process.runAs(() => node.peers.next(new Map(peers.map((peer) => [peer.pid, peer]))))
-    // A removed peer that is added again must not connect before its recorded time.
+    // Block removed peers, so that one that is added again does not connect before its recorded
+    // time.
     for (const pid of current.keys()) if (!node.peers.value.has(pid)) this.#transport.block(pid)
   }
 
@@ -236,7 +240,7 @@ export class ReplayWorld {
   }
 }
 
-/** Returns the pid of each endpoint that a peer ever had. */
+/** Maps every endpoint that a peer ever had to that peer's pid. */
 function endpointsIn(recording: Recording): ReadonlyMap<string, Pid> {
   return new Map(allPeersIn(recording).map(({ pid, endpoint }) => [endpoint, pid]))
 }

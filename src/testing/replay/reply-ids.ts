@@ -1,9 +1,9 @@
 /**
  * Addresses each recorded reply to the replayed envelope that it answers.
  *
- * A real timer is late and a virtual one is not, so a timer's send takes another place in a replay,
- * and all later ids shift. An envelope is therefore known by its receiver, its content, and its rank
- * among the equal ones.
+ * Real timers fire late and virtual ones do not, so a send from a timer can change position in a
+ * replay, which shifts all later ids. An envelope is therefore identified by its receiver, its
+ * content, and its position among identical envelopes.
  */
 import { contentText } from '../../common/codec/json-envelope.ts'
 import { isLibraryChannel } from '../../common/model/channel.ts'
@@ -11,12 +11,15 @@ import type { MsgId } from '../../common/model/envelope.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import { isFlow } from './flow-content.ts'
 
-/** No envelope has this id, so a reply with it reaches no request. */
+/** An id that no envelope has, so that a reply with it matches no request. */
 const NOBODY = Number.MAX_SAFE_INTEGER
-/** A send that is earlier by less than this, a usual delay of a real timer, explains no timeout. */
+/**
+ * How much earlier a replayed send must be to explain a timeout. Less is normal lateness of a real
+ * timer.
+ */
 const EARLY_MS = 10
 
-/** The sends of one run so far, each under a key that its counterpart in the other run has too. */
+/** The sends of one run so far, under keys that match between the recording and the replay. */
 class Sends {
   readonly byKey = new Map<string, SentEvent>()
   readonly #keys = new Map<string, string>()
@@ -24,7 +27,7 @@ class Sends {
 
   add(event: NodeTraceEvent): void {
     if (event.type !== 'sent' || isFlow(event)) return
-    // Headers may have the context of a trace, which no replay repeats.
+    // Ignore headers, because they may contain a trace context, which a replay cannot reproduce.
     const content = `${event.to} ${messageKey({ ...event, headers: undefined })}`
     const rank = this.#counts.get(content) ?? 0
     this.#counts.set(content, rank + 1)
@@ -32,21 +35,26 @@ class Sends {
     this.#keys.set(`${event.to} ${event.msgId}`, `${rank} ${content}`)
   }
 
-  /** Returns the key of the latest send that has the id which a reply names. */
+  /** Returns the key of the latest send whose id matches the reply's `re`. */
   keyOf({ from, re }: ReceivedEvent): string | undefined {
     return this.#keys.get(`${from} ${re}`)
   }
 }
 
-/** Follows a recording and its replay, event by event. */
+/** Matches the sends of a recording with those of its replay, event by event. */
 export class ReplyIds {
   readonly #recorded = new Sends()
   readonly #replayed = new Sends()
-  /** All recorded sends: a replayed one may be ahead of its counterpart. */
+  /**
+   * All recorded sends, including future ones, because a replayed send may precede its counterpart.
+   */
   readonly #all = new Sends()
   readonly #trace: readonly NodeTraceEvent[]
   #read = 0
-  /** The sends whose replies came first, each with whether another send had its id. */
+  /**
+   * The keys of the recorded requests that had no replayed counterpart when their reply was due.
+   * The value is whether another replayed send had the same id.
+   */
   readonly #unmatched = new Map<string, boolean>()
   #late = 0
 
@@ -56,10 +64,10 @@ export class ReplyIds {
     this.#trace = trace
   }
 
-  /** Why some requests have not got their replies. */
+  /** Explanations of why some requests did not receive their replies. */
   get reasons(): string[] {
     this.#readTrace()
-    // A request that the replay never sends is no cause: `sends.missing` lists it.
+    // Exclude requests that the replay never sent, because `sends.missing` lists them.
     const { length } = [...this.#unmatched].filter(
       ([key, wasTaken]) => wasTaken || this.#replayed.byKey.has(key),
     )
@@ -72,7 +80,7 @@ export class ReplyIds {
     return [...(length > 0 ? [unmatched] : []), ...(this.#late > 0 ? [late] : [])]
   }
 
-  /** Takes note of a recorded event. */
+  /** Tracks a recorded event. */
   pass(event: NodeTraceEvent): void {
     this.#recorded.add(event)
   }
@@ -80,19 +88,21 @@ export class ReplyIds {
   /**
    * Sends a recorded reply.
    *
-   * @param send takes its `re`, and returns whether the reply came too late for its request
+   * @param send sends the reply with the given `re`, and returns whether it was too late for its
+   *   request
    */
   reply(event: ReceivedEvent, send: (re: MsgId | undefined) => boolean): void {
     this.#readTrace()
     const key = this.#recorded.keyOf(event)
-    // The recording has dropped the request, or never had one.
+    // Keep the recorded `re` if the recording has dropped the request, or never had one.
     if (key === undefined) return void send(event.re)
     const [recorded, replayed] = [this.#recorded.byKey.get(key), this.#replayed.byKey.get(key)]
     if (recorded !== undefined && replayed !== undefined) {
       if (send(replayed.msgId) && recorded.atMs - replayed.atMs >= EARLY_MS) this.#late++
       return
     }
-    // A request with a time or a random number has no equal, but may still have its recorded id.
+    // A request that contains a time or a random number has no identical counterpart, but may still
+    // have its recorded id. Use that id, unless it belongs to the counterpart of another send.
     const other = this.#replayed.keyOf(event)
     const isOfOther = other !== undefined && this.#all.byKey.has(other)
     this.#unmatched.set(key, other !== undefined)
@@ -105,12 +115,15 @@ export class ReplyIds {
   }
 }
 
-/** Returns a text that is equal for envelopes with the same channel, `re` and content. */
+/** Returns a key that is equal for envelopes with the same channel, `re` and content. */
 export function messageKey(event: ReceivedEvent | SentEvent): string {
   return `${userChannelOf(event) ?? ''} ${event.re ?? ''} ${contentText(event)}`
 }
 
-/** The library's traffic takes a channel or the main link, depending on the peer's release. */
+/**
+ * Returns an envelope's channel, ignoring the library's own channels. Whether the library uses a
+ * channel or the main link depends on the peer's release.
+ */
 export function userChannelOf({ channel }: ReceivedEvent | SentEvent): string | undefined {
   return isLibraryChannel(channel) ? undefined : channel
 }

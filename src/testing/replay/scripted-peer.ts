@@ -14,11 +14,11 @@ import { openConfigured } from '../../node/open-configured.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 
-/** No timeout: everything that was received must be received again. */
+/** Effectively disables timeouts, because every recorded envelope must be delivered again. */
 const NEVER_MS = 2 ** 31 - 1
 const BUF_SIZE_MAX = 2 ** 31 - 1
 
-/** Flow control must not delay recorded envelopes. */
+/** Disables flow control, which must not delay recorded envelopes. */
 export const UNLIMITED_WINDOW = { windowBytes: 2 ** 32 - 1 } as const
 
 /** Returns the endpoint that a scripted peer binds. */
@@ -91,7 +91,7 @@ export class ScriptedPeer {
 /** A transport, and a function that closes everything it has opened. */
 interface KillableTransport {
   readonly transport: Transport
-  /** Closes all bindings and connections; the other ends see them closed. */
+  /** Closes all bindings and connections, so that the remote ends see a close. */
   kill(): void
 }
 
