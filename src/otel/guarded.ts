@@ -1,9 +1,12 @@
-/** Keeps the errors of OpenTelemetry away from the node. */
+/** Isolates the node from errors that OpenTelemetry throws. */
 import { systemEnvironment } from '../common/runtime/system.ts'
 
 let hasWarned = false
 
-/** An error of a tracer, a meter or an exporter must not end the process, which warns once. */
+/**
+ * Wraps `work` so that a tracer, meter or exporter that throws cannot crash the process. Warns
+ * once.
+ */
 export function guarded<Args extends unknown[]>(
   work: (...args: Args) => void,
   lost: string = 'a span',

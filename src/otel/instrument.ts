@@ -81,7 +81,7 @@ export function instrument(node: ClusterNode, options: InstrumentOptions = {}): 
   const tracer = isGlobal ? trace.getTracer(SCOPE) : options.tracer
   const meter = isGlobal ? metrics.getMeter(SCOPE) : options.meter
   const instrumentation = new Subscription(() => instrumented.delete(node))
-  // First, because a meter of the application may throw.
+  // Set up metrics first, so that nothing is left to undo if the meter throws.
   if (meter !== undefined) instrumentation.add(observeMetrics(node, meter, peers))
   if (tracer !== undefined)
     instrumentation.add(traceNode(node, tracer, options.spanNames === 'call'))

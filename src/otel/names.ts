@@ -1,13 +1,15 @@
-/** The names of spans and attributes, by the semantic conventions for messaging. */
+/** Span and attribute names, following the OpenTelemetry semantic conventions for messaging. */
 
-/** The scope of all spans and metrics. */
+/** The instrumentation scope of all spans and metrics. */
 export const SCOPE = 'rx-cluster'
 
-/** What a span is about; its name is the operation and the cluster: `send orders`. */
+/**
+ * The traced operations. A span is named after its operation and the cluster, as in `send orders`.
+ */
 export const OPERATION = {
-  /** From the subscription of `request` to its reply. */
+  /** Lasts from subscribing to `request` until the reply. */
   request: { name: 'request', type: undefined },
-  /** From `deliver` to its receipts; of an outbox, only a moment. */
+  /** Lasts from `deliver` until its receipts. For `outbox`, the span ends immediately. */
   send: { name: 'send', type: 'send' },
   /** The handler of `replyWith` or `handle`. */
   process: { name: 'process', type: 'process' },
@@ -18,27 +20,29 @@ export const ATTRIBUTE = {
   system: 'messaging.system',
   operationName: 'messaging.operation.name',
   operationType: 'messaging.operation.type',
-  /** The name of the cluster, of which there are few. */
+  /** The cluster name, which has low cardinality. */
   destination: 'messaging.destination.name',
   messageId: 'messaging.message.id',
   serverAddress: 'server.address',
   serverPort: 'server.port',
   /** The code of a `ClusterError`, or the name of another error. */
   errorType: 'error.type',
-  /** For a call that has a name, by the conventions for RPC. */
+  /** Set for named calls, following the semantic conventions for RPC. */
   rpcSystem: 'rpc.system.name',
   rpcMethod: 'rpc.method',
-  /** The pid of this node, and that of the other one. */
+  /** This node's pid. `peer` is the other node's. */
   node: 'messaging.rx_cluster.node',
   peer: 'messaging.rx_cluster.peer',
   topic: 'messaging.rx_cluster.topic',
-  /** For a call of a store, by the conventions for databases. The namespace is its group. */
+  /**
+   * Set for store calls, following the database conventions. The namespace is the store's group.
+   */
   dbSystem: 'db.system.name',
   dbOperation: 'db.operation.name',
   dbNamespace: 'db.namespace',
 } as const
 
-/** The histograms of calls, by the conventions for RPC. */
+/** The names of the call duration histograms, following the RPC conventions. */
 export const CALL_DURATION = {
   caller: 'rpc.client.call.duration',
   provider: 'rpc.server.call.duration',

@@ -1,4 +1,4 @@
-/** Gives the metrics of a node to a meter of OpenTelemetry. */
+/** Reports a node's metrics to an OpenTelemetry meter. */
 import type { BatchObservableResult, Meter, Observable } from '@opentelemetry/api'
 import { type MeasuredNode, labelsOf, metricsFor, takeSnapshot } from '../observability/metrics.ts'
 import { recordDurations } from './record-durations.ts'
@@ -8,7 +8,7 @@ import type { Metric } from '../observability/metric.ts'
  * Creates an observable instrument for each counter and gauge. All are read from one snapshot at
  * each collection.
  *
- * @returns stops it
+ * @returns a function that stops reporting
  */
 export function observeMetrics(node: MeasuredNode, meter: Meter, peers: boolean): () => void {
   const instruments = metricsFor(peers)

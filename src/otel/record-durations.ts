@@ -1,4 +1,4 @@
-/** Records the duration of each call. OpenTelemetry has no histogram that is read on collection. */
+/** Records each call's duration as it ends, because OpenTelemetry has no observable histogram. */
 import type { Attributes, Histogram, Meter } from '@opentelemetry/api'
 import { type CallMeter, DURATION_BOUNDS_MS } from '../services/flow/call-meters.ts'
 import { findFlow } from '../services/flow/flow.ts'
@@ -9,7 +9,7 @@ import { ATTRIBUTE, CALL_DURATION, SYSTEM } from './names.ts'
 
 const BOUNDS_S = DURATION_BOUNDS_MS.filter(Number.isFinite).map((ms) => ms / 1_000)
 
-/** @returns stops it */
+/** @returns a function that stops recording */
 export function recordDurations(node: MeasuredNode, meter: Meter): () => void {
   const meters = findFlow(node)?.meters
   if (meters === undefined) return () => {}

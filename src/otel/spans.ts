@@ -1,4 +1,4 @@
-/** Creates spans, and gives them their attributes. */
+/** Creates spans and sets their attributes. */
 import { type Attributes, type Context, type Link, type Span, SpanKind } from '@opentelemetry/api'
 import { SpanStatusCode, type Tracer } from '@opentelemetry/api'
 import { parseHostEndpoint } from '../common/model/endpoint.ts'
@@ -20,7 +20,7 @@ export interface NodeTracer {
 /** What a span is about. */
 export interface SpanSubject {
   readonly peer: Pid
-  /** The name of a call. */
+  /** The name of the called service. */
   readonly called?: string | undefined
   readonly topic?: string | undefined
   readonly links?: Link[]
@@ -28,10 +28,10 @@ export interface SpanSubject {
 
 const KINDS = { request: SpanKind.CLIENT, send: SpanKind.PRODUCER, process: SpanKind.CONSUMER }
 
-/** The attributes of each peer's address, which would otherwise be parsed for every span. */
+/** Caches the address attributes of each peer, to avoid parsing its endpoint for every span. */
 const addresses = new WeakMap<Peer, Attributes>()
 
-/** Starts the span of an operation of messaging. */
+/** Starts the span of a messaging operation. */
 export function startSpan(
   { node, tracer, namesCalls }: NodeTracer,
   operation: keyof typeof OPERATION,
@@ -56,7 +56,7 @@ export function startSpan(
   return tracer.startSpan(title, { kind: KINDS[operation], attributes, links }, parent)
 }
 
-/** Starts the span of a store's call. */
+/** Starts the span of a store call. */
 export function startStoreSpan(
   { node, tracer }: NodeTracer,
   { call, group }: StoreCallMessage,
@@ -71,7 +71,7 @@ export function startStoreSpan(
   return tracer.startSpan(`${call} ${group}`, { kind: SpanKind.CLIENT, attributes }, parent)
 }
 
-/** Names the provider that `oneOf` has chosen. */
+/** Records on a span which provider `oneOf` has chosen. */
 export function setProvider(span: Span, node: TracedNode, pid: Pid): void {
   span.setAttribute(ATTRIBUTE.peer, pid)
   span.setAttributes(addressOf(node, pid))

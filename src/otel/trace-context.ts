@@ -1,4 +1,4 @@
-/** Carries the context of a trace in the headers of an envelope. */
+/** Propagates trace context in envelope headers. */
 import {
   type Context,
   ROOT_CONTEXT,
@@ -11,8 +11,8 @@ import type { EnvelopeHeaders } from '../common/model/envelope.ts'
 import { problemOfHeaders } from '../common/codec/bytes/headers.ts'
 
 /**
- * Returns headers with the context of a trace; undefined where an envelope could not carry them:
- * tracing must not make an envelope invalid.
+ * Returns the headers with the trace context injected. Returns undefined if they would be invalid,
+ * because tracing must not break an envelope.
  */
 export function injectContext(
   context: Context,
@@ -20,21 +20,21 @@ export function injectContext(
 ): EnvelopeHeaders | undefined {
   if (validSpanOf(context) === undefined && propagation.getBaggage(context) === undefined)
     return headers
-  // Invalid headers stay as they are, for the node to report.
+  // Leave invalid headers unchanged, so that the node reports them.
   if (problemOfHeaders(headers) !== undefined) return undefined
   const carrier: Record<string, string> = { ...headers }
   propagation.inject(context, carrier)
   return problemOfHeaders(carrier) !== undefined ? undefined : carrier
 }
 
-/** Returns whether headers have the context of a trace, which the application has set. */
+/** Returns whether the application has already put a trace context in the headers. */
 export function hasContext(headers: EnvelopeHeaders | undefined): boolean {
   return headers !== undefined && validSpanOf(extractContext(headers)) !== undefined
 }
 
 /** Returns the context that headers carry: a span, baggage, both or neither. */
 export function extractContext(headers: EnvelopeHeaders | undefined): Context {
-  // Not the active context: it is that of whatever has read the socket.
+  // Start from the root context: the active one belongs to whatever code read the socket.
   return headers === undefined ? ROOT_CONTEXT : propagation.extract(ROOT_CONTEXT, headers)
 }
 

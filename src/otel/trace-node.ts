@@ -1,4 +1,4 @@
-/** Makes spans of what nodes publish on the channels of `node:diagnostics_channel`. */
+/** Creates spans from what nodes publish on `node:diagnostics_channel`. */
 import {
   type Context,
   type Span,
@@ -21,14 +21,20 @@ import { servicesOf } from '../common/ports/node-services.ts'
 import type { Fields } from '../common/base/fields.ts'
 import { isLibraryChannel } from '../common/model/channel.ts'
 
-/** One subscription of the channels serves all nodes of a process. */
+/**
+ * The tracer of each node. All nodes of a process share one subscription to the diagnostics
+ * channels.
+ */
 const nodeTracers = new Map<object, NodeTracer>()
 /** The spans of operations that have not ended. */
 const openSpans = new WeakMap<object, Span>()
-/** The contexts of requests, by the headers object that their deliveries share. */
+/** Each request's trace context, keyed by the headers object that its deliveries share. */
 const requestContexts = new WeakMap<EnvelopeHeaders, Context>()
 
-/** Makes spans of what a node sends and replies to. @returns a function that stops tracing */
+/**
+ * Traces what a node sends and handles.
+ * @returns a function that stops tracing
+ */
 export function traceNode(node: TracedNode, tracer: Tracer, namesCalls: boolean): () => void {
   if (nodeTracers.size === 0) subscribe()
   nodeTracers.set(keyOf(node), { node, tracer, namesCalls })
@@ -37,12 +43,15 @@ export function traceNode(node: TracedNode, tracer: Tracer, namesCalls: boolean)
   }
 }
 
-/** A node and its channels have one tracer. */
+/** Returns the key in `nodeTracers`, which a node shares with its channels. */
 function keyOf(mailbox: object): object {
   return servicesOf(mailbox) ?? mailbox
 }
 
-/** A request begins a trace where there is none. Its deliveries find its context by the headers. */
+/**
+ * Starts a request's span, as a root span if necessary. Its deliveries find the context through
+ * `requestContexts`.
+ */
 const startRequest = guarded((message: OperationMessage): void => {
   const found = nodeTracers.get(keyOf(message.mailbox))
   if (found === undefined) return
@@ -64,19 +73,22 @@ const startDelivery = guarded((message: OperationMessage): void => {
   if (span !== undefined) openSpans.set(message, span)
 })
 
-/** The outbox does not report when an envelope is delivered: its span is a moment. */
+/** Traces an outbox send. The span ends at once, because the outbox does not report delivery. */
 const send = guarded((message: SendMessage): void => startSend(message)?.end())
 
-/** An envelope sent outside a trace, such as a heartbeat, has no span and carries only baggage. */
+/**
+ * Starts a send span. An envelope sent outside a trace, such as a heartbeat, gets no span and
+ * carries only baggage.
+ */
 function startSend(message: SendMessage | OperationMessage): Span | undefined {
   const found = nodeTracers.get(keyOf(message.mailbox))
   if (found === undefined) return undefined
-  // An application may pass anything to an outbox.
+  // An application may pass any value to an outbox.
   const { pid, headers, re, msg } = Object(message.envelope) as Partial<OutgoingEnvelope>
   if (pid === undefined) return undefined
   const requestContext = headers === undefined ? undefined : requestContexts.get(headers)
   const parent = requestContext ?? contexts.active()
-  // A reply belongs to the span of its request, which waits for it.
+  // Skip replies, which the span of their request already covers.
   if (re !== undefined) return undefined
   const isTraced = validSpanOf(parent) !== undefined
   if (!isTraced && propagation.getBaggage(parent) === undefined) return undefined
@@ -94,7 +106,7 @@ function startSend(message: SendMessage | OperationMessage): Span | undefined {
   return span
 }
 
-/** A handler continues the trace of its request, and begins none. */
+/** Starts a handler's span in its request's trace. An untraced request gets no span. */
 const startReply = guarded((message: OperationMessage<Envelope>): void => {
   const found = nodeTracers.get(keyOf(message.mailbox))
   const { pid, msgId, headers } = message.envelope
@@ -130,7 +142,10 @@ const end = guarded((message: OperationMessage<object>): void => {
   span.end()
 })
 
-/** A store's call begins no trace. Its span is not made active, because its requests are shared. */
+/**
+ * Starts a store call's span, only inside a recording span. It is not made active, because calls
+ * share their requests.
+ */
 const startStoreCall = guarded((message: StoreCallMessage): void => {
   const found = nodeTracers.get(keyOf(message.mailbox))
   const parent = contexts.active()
@@ -163,7 +178,10 @@ function unsubscribe(): void {
   for (const [channel, subscriber] of SUBSCRIPTIONS) channel.unsubscribe(subscriber)
 }
 
-/** Recognizes messages of Raft, stores and streams. A hand-made mailbox has no channel name. */
+/**
+ * Recognizes messages of Raft, stores and streams. It also checks their shape, since a custom
+ * mailbox has no channel name.
+ */
 function isLibraryTraffic(mailbox: { readonly name?: string }, msg: unknown): boolean {
   const fields = Object(msg) as Fields
   const isRaft = 'raft' in fields && 'identity' in fields && 'message' in fields
@@ -171,8 +189,9 @@ function isLibraryTraffic(mailbox: { readonly name?: string }, msg: unknown): bo
 }
 
 /**
- * Returns whether a request polls for changes, or goes to a store outside of a recording span.
- * Renewals look like writes, and their timers inherit the span of the call that took the lease.
+ * Returns whether a store request is background traffic, which gets no span: a poll for changes, or
+ * any request outside a recording span. The latter covers lease renewals, which look like writes
+ * and inherit the ended span of the call that took the lease.
  */
 function isUpkeep(msg: unknown, context: Context): boolean {
   const fields = Object(msg) as Fields
