@@ -71,7 +71,9 @@ function benchOf(context: MarbleContext): Bench {
   })
 }
 
-/** Translates the lanes `tellN`, the action `delete` and the former limits of a cluster test. */
+/**
+ * Translates a cluster test's former syntax: `tellN` lanes, the `delete` action, and limit names.
+ */
 export function currentClusterWords(stanza: Stanza): Stanza {
   const { command, given } = stanza
   const lanes = given.lanes.map((lane) => ({
