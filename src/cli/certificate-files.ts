@@ -1,4 +1,4 @@
-/** Creates a CA and the certificates of nodes, with the `openssl` command. */
+/** Creates a CA and node certificates with the `openssl` command. */
 import { execFile } from 'node:child_process'
 import { X509Certificate, createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -16,13 +16,16 @@ import { CommandError, replaceFile } from './errors.ts'
 import { portablePath } from './invocation.ts'
 import { ignoreSecrets, writeSecret } from './key-files.ts'
 
-/** Lists pids, one per line. A renewal removes `node-*`, which must not match it. */
+/**
+ * The file that lists issued pids, one per line. Its name must not match `node-*`, which a renewal
+ * deletes.
+ */
 const ISSUED_FILE = 'issued-pids'
 const CA_DAYS = 3_650
-/** How long the certificate of a node is valid. */
+/** How long a node certificate is valid. */
 const NODE_DAYS = 365
 const DAY_MS = 24 * 60 * 60 * 1_000
-/** Certificates begin this long ago, because the clock of a node may be behind. */
+/** How far certificates are backdated, because a node's clock may be behind. */
 const BACKDATED_MS = 60 * 60 * 1_000
 const CA_EXTENSIONS = ['basicConstraints=critical,CA:TRUE', 'keyUsage=critical,keyCertSign,cRLSign']
 const NODE_EXTENSIONS = [
@@ -32,10 +35,10 @@ const NODE_EXTENSIONS = [
   'authorityKeyIdentifier=keyid',
 ]
 
-/** Paths, in which `{pid}` stands for each node. */
+/** File paths, with `{pid}` as a placeholder for each node's pid. */
 export type CertificateFiles = Readonly<Record<(typeof TLS_FILES)[number], string>>
 
-/** A certificate to create. Without an issuer it signs itself. */
+/** A certificate to create. Without an issuer, it is self-signed. */
 export interface CertificateOrder {
   readonly certFile: string
   readonly keyFile: string
@@ -46,24 +49,27 @@ export interface CertificateOrder {
   readonly issuer?: Issuer
 }
 
-/** The files of a CA. `certFile` may have other CAs too. */
+/** The files of a CA. `certFile` may contain other CAs too. */
 export interface Issuer {
   readonly certFile: string
   readonly keyFile: string
 }
 
-/** Returns the CA of a directory of `createCertificates`. */
+/** Returns the CA files in a directory that `createCertificates` has written. */
 export function issuerIn(directory: string): Issuer {
   return { certFile: certificateFilesIn(directory).caFile, keyFile: join(directory, 'ca.key') }
 }
 
-/** Returns the order of a new CA, with a name of its own. */
+/** Describes the certificate of a new CA, with a unique name. */
 export function orderOfCa(files: Issuer): CertificateOrder {
   const commonName = `rx-cluster CA ${randomBytes(4).toString('hex')}`
   return { ...files, commonName, days: CA_DAYS, extensions: CA_EXTENSIONS }
 }
 
-/** Returns the valid certificate that belongs to the key of a CA: of several, the one that lasts longest. */
+/**
+ * Returns the valid CA certificate that matches the CA's key. Of several, it picks the last to
+ * expire.
+ */
 export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certificate> {
   if (!existsSync(keyFile)) {
     throw new CommandError(`${keyFile} is missing: the CA's key is needed to sign new certificates`)
@@ -96,7 +102,7 @@ export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certi
   throw new CommandError(`${found}: check the clock, or replace the CA with keygen --new-ca`)
 }
 
-/** Returns the setting `tls` for a directory of `createCertificates`, as any system can read it. */
+/** Returns the `tls` config for a certificate directory, with paths that work on any OS. */
 export function certificateFilesIn(directory: string): CertificateFiles {
   return {
     caFile: portablePath(join(directory, 'ca.crt')),
@@ -105,7 +111,7 @@ export function certificateFilesIn(directory: string): CertificateFiles {
   }
 }
 
-/** Returns the directory of a decoded setting `tls`, if its files are as `init --tls` names them. */
+/** Returns the directory of a `tls` config, if its files are named as by `init --tls`. */
 export function certificateDirectory(tls: TlsConfig | undefined): string | undefined {
   if (tls?.caFile === undefined || tls.identity !== undefined) return undefined
   const directory = dirname(tls.caFile)
@@ -114,11 +120,14 @@ export function certificateDirectory(tls: TlsConfig | undefined): string | undef
   return isDeepStrictEqual(tls, resolved) ? directory : undefined
 }
 
-/** Adds pids, and those of the directory's files, to its list of issued pids. Returns the list. */
+/**
+ * Adds `pids`, and the pids in the directory's file names, to the list of issued pids. Returns the
+ * list.
+ */
 export async function recordPids(directory: string, pids: Iterable<Pid> = []): Promise<Pid[]> {
   const file = join(directory, ISSUED_FILE)
   const text = existsSync(file) ? await readFile(file, 'utf8') : ''
-  // Windows PowerShell appends UTF-16, which has a zero byte between two digits.
+  // Strip zero bytes, because Windows PowerShell appends UTF-16.
   const listed = text.replaceAll('\0', '').match(/\d+/g) ?? []
   const found = (await readdir(directory)).flatMap((name) => /^node-(\d+)\./.exec(name)?.[1] ?? [])
   const all = [...new Set([...listed, ...found, ...pids].map(Number))].sort((a, b) => a - b)
@@ -127,8 +136,8 @@ export async function recordPids(directory: string, pids: Iterable<Pid> = []): P
 }
 
 /**
- * Writes a certificate and a key per pid, signed by the directory's CA, which is created if there
- * is none. Then calls `use`. Overwrites nothing, and leaves no file behind if anything fails.
+ * Writes a certificate and a key per pid, and then calls `use`. The directory's CA signs them, and
+ * is created if missing. Overwrites nothing, and leaves no file behind on failure.
  */
 export async function createCertificates(
   cluster: string,
@@ -175,7 +184,7 @@ export async function createCertificate(order: CertificateOrder): Promise<void> 
   const keyFile = resolve(order.keyFile)
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   await writeSecret(keyFile, String(privateKey.export({ type: 'pkcs8', format: 'pem' })).trim())
-  // A config of its own, because the system's may add extensions or be missing.
+  // Use a private OpenSSL config, because the system's may add extensions or be missing.
   const config = [
     `[req]\nprompt=no\ndistinguished_name=name\n[name]\nCN=${commonName}`,
     '[ca]\ndefault_ca=own\n[own]\ndatabase=index\nserial=serial\nnew_certs_dir=.\npolicy=any',
@@ -192,7 +201,7 @@ export async function createCertificate(order: CertificateOrder): Promise<void> 
     }
     for (const [name, text] of Object.entries(files)) await writeFile(join(scratch, name), text)
     await openssl(scratch, 'req -new -config config -out request -key', keyFile)
-    // Before OpenSSL 3.4, only its command `ca` can set the start.
+    // Sign with `openssl ca`: before OpenSSL 3.4, no other command can set the start date.
     const sign = 'ca -batch -notext -md sha256 -config config -extensions extensions -in request'
     const dates = `-startdate ${stampOf(-BACKDATED_MS)} -enddate ${stampOf(days * DAY_MS)}`
     const signer = issuer === undefined ? '-selfsign' : '-cert issuer'
@@ -203,7 +212,7 @@ export async function createCertificate(order: CertificateOrder): Promise<void> 
   }
 }
 
-/** Returns a time from now as RFC 5280 wants it: with two digits of the year until 2050. */
+/** Formats now plus an offset as an RFC 5280 time, which has a two-digit year before 2050. */
 function stampOf(offsetMs: number): string {
   const stamp = new Date(Date.now() + offsetMs).toISOString().replace(/[-:T]|\.\d+/g, '')
   return stamp < '2050' ? stamp.slice(2) : stamp

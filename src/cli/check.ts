@@ -52,7 +52,7 @@ export function checkCommand(): Command {
       } catch (error) {
         if (options.json !== true || !(error instanceof ClusterError)) throw error
         const { code, message, issues } = error
-        // A secret in the place of the path is not repeated.
+        // Hide a secret that was passed as the path by mistake.
         const config = hideSecrets(path)
         console.log(jsonLine({ config, error: { code, message, issues } }))
         process.exitCode = exitCodeOf(error)
@@ -69,7 +69,8 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
   const secrets = await readSecrets(sources, process.env, takesText)
   const keys = memberKeys(config, secrets)
   const warnings = nodes.flatMap(endpointWarnings)
-  // Where only some nodes need the variable, the others run without keys.
+  // Warn if only some nodes use the secret's environment variable, since the others run without
+  // keys.
   const [plain] = keys === undefined || takesText ? unneeded : []
   const ignored = plain && ignoredVariables(plain.pid, plain.bind)
   if (ignored) warnings.push(ignored)
@@ -89,7 +90,7 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
   if (isExposed && !config.insecure) process.exitCode = EXIT.address
 }
 
-/** Returns what `--json` prints of a valid config. */
+/** Returns the `--json` output for a valid config. */
 function resultOf(path: string, config: Config, keysOf?: KeysOf): object {
   const { cluster, insecure, hardened } = config
   const nodes = namedNodes(config).map(({ pid, endpoint, bind }) => {

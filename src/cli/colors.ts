@@ -1,8 +1,10 @@
-/** The colors of plain output: few, and the first sixteen, which every terminal theme adapts. */
+/**
+ * Colors for plain output. It uses only a few basic ANSI colors, which every terminal theme adapts.
+ */
 import { Command } from 'commander'
 import { styleText } from 'node:util'
 
-/** What a text is, rather than how it looks. */
+/** The role of a text, which determines its style. */
 export type Meaning = 'problem' | 'notice' | 'success' | 'heading' | 'detail'
 
 const STYLES = {
@@ -13,27 +15,27 @@ const STYLES = {
   detail: 'dim',
 } as const
 
-/** The words at the beginning of a line that have a color in the output of every command. */
+/** The line prefixes that are colored in every command's output. */
 const FIRST_WORDS: readonly (readonly [RegExp, Meaning])[] = [
   [/^(?:error|Warning|[A-Z]+_[A-Z_]+):/gm, 'problem'],
   [/^!(?= )/gm, 'problem'],
   [/^\*(?= )/gm, 'notice'],
-  // "Usage:", and lines of a help that hold nothing but a title.
+  // "Usage:", and section titles in help texts.
   [/^(?:Usage:|[A-Z][\w ]*:$)/gm, 'heading'],
 ]
 
-// The rule of commander for its help: NO_COLOR, FORCE_COLOR, then whether the stream is a terminal.
+// Reuse commander's color detection: NO_COLOR, FORCE_COLOR, then whether the stream is a terminal.
 const { getOutHasColors, getErrHasColors } = new Command().configureOutput()
 
-/** Returns a text as it is to look on a stream: without codes in pipes and with NO_COLOR. */
+/** Styles a text for a stream. Adds no escape codes in pipes or with NO_COLOR. */
 export function paint(meaning: Meaning, text: string, stream: NodeJS.WriteStream): string {
   const hasColors = stream === process.stderr ? getErrHasColors : getOutHasColors
   if (hasColors?.() !== true) return text
-  // The stream has been judged. Versions of Node.js differ in how they do it.
+  // Skip Node's own stream check, which differs between versions. The check above replaces it.
   return styleText(STYLES[meaning], text, { validateStream: false })
 }
 
-/** Colors the words at the beginning of lines that say what a line is: `error:`, `!`, `*`. */
+/** Colors the line prefixes that mark a kind of line, such as `error:`, `!` and `*`. */
 export function paintLines(text: string, stream: NodeJS.WriteStream = process.stdout): string {
   return FIRST_WORDS.reduce(
     (painted, [pattern, meaning]) =>

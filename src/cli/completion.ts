@@ -1,4 +1,4 @@
-/** `rx-cluster completion`: prints what a shell needs to complete commands and options. */
+/** `rx-cluster completion`: prints a shell completion script. */
 import { Argument, Command } from 'commander'
 import { bashCompletion } from './completion/bash.ts'
 import { commandTree } from './completion/command-tree.ts'
@@ -15,14 +15,14 @@ on the PATH (npm i -g rx-cluster), or be defined as an alias.
   ~/.zshrc, after compinit    eval "$(rx-cluster completion zsh)"
   ~/.config/fish/config.fish  rx-cluster completion fish | source`
 
-/** Creates the command `completion`, for the program that it is added to. */
+/** Creates the `completion` command, which completes its parent program. */
 export function completionCommand(): Command {
   return new Command('completion')
     .description('print a shell completion script')
     .addArgument(new Argument('<shell>', 'name of the shell').choices(Object.keys(SCRIPTS)))
     .addHelpText('after', HELP)
     .action((shell: keyof typeof SCRIPTS, _options: object, command: Command) => {
-      // Read from the program itself, so that no list can be outdated.
+      // Generate the script from the program itself, so that it cannot be outdated.
       console.log(SCRIPTS[shell](commandTree(command.parent ?? command)))
     })
 }

@@ -34,7 +34,7 @@ export class CommandError extends Error {
   override readonly name = 'CommandError'
 }
 
-/** A command line whose options do not fit together. */
+/** An invalid command line, such as one with conflicting options. */
 export class UsageError extends CommandError {}
 
 /** Returns the exit code for an error. */
@@ -52,21 +52,27 @@ export function describeError(error: unknown): string {
   if (!(error instanceof ClusterError)) {
     return isError(error) ? (error.stack ?? error.message) : String(error)
   }
-  // The message of an invalid argument has its issues in its first line already.
+  // For `INVALID_ARGUMENT`, the first line of the message already includes the issues.
   if (error.issues.length === 0 || error.code === 'INVALID_ARGUMENT')
     return `${error.code}: ${error.message}`
   const [summary = error.message] = error.message.split('\n')
   return [`${error.code}: ${summary}`, ...error.issues.map((issue) => `  ${issue}`)].join('\n')
 }
 
-/** Node.js opens many modules at the same time, so that a low limit ends a command as it loads. */
+/**
+ * Returns whether file descriptors ran out. A low limit fails a command as it loads, because
+ * Node.js opens many modules at once.
+ */
 function lacksDescriptors(error: unknown): error is Error {
   if (!isError(error)) return false
   const { code } = error as NodeJS.ErrnoException
   return code === 'EMFILE' || code === 'ENFILE'
 }
 
-/** Writes a file that the command line names. @throws CommandError that says what to do */
+/**
+ * Writes an output file given on the command line.
+ * @throws CommandError with advice on what to do
+ */
 export async function writeOutput(path: string, text: string, mode?: number): Promise<void> {
   try {
     await writeFile(path, text, { mode })
@@ -76,8 +82,8 @@ export async function writeOutput(path: string, text: string, mode?: number): Pr
 }
 
 /**
- * Writes a file beside the former one first, so that no other process reads half of it. Follows a
- * symbolic link, and keeps the mode and the owner.
+ * Replaces a file atomically, by renaming a temporary file. Follows a symbolic link, and keeps the
+ * mode and the owner.
  */
 export async function replaceFile(path: string, text: string): Promise<void> {
   const target = await realpath(path).catch(() => path)

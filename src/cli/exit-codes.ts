@@ -7,9 +7,9 @@ export const EXIT = {
   failed: 1,
   /** The command line is wrong. */
   usage: 2,
-  /** The config is wrong or has no such pid, or the recording is wrong. */
+  /** The config, a key or the recording is invalid, or the pid is not in the config. */
   config: 3,
-  /** The node cannot bind its address. */
+  /** The node cannot bind its address, or would be exposed without keys. */
   address: 4,
 } as const
 

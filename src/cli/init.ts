@@ -1,4 +1,4 @@
-/** `rx-cluster init`: writes the config of a new cluster, and says how to start its nodes. */
+/** `rx-cluster init`: writes the config of a new cluster, and prints how to start its nodes. */
 import { Command } from 'commander'
 import { CommandError, replaceFile } from './errors.ts'
 import { createKeyFiles, ignoreSecrets, keyFileOf, writeSecret } from './key-files.ts'
@@ -30,9 +30,11 @@ const LOCAL_HOST = '127.0.0.1'
 const NODES_MAX = 500
 const NODES_DEFAULT = 3
 const PORT_DEFAULT = 7001
-/** Two, so that one command can run beside another that stays, such as `store watch`. */
+/**
+ * The pids that CLI commands connect as. There are two, so that one can run beside `store watch`.
+ */
 const CLIENT_PIDS = [1000, 1001]
-/** Leaves the ports behind those of the nodes free for `--add`. */
+/** The offset of the clients' ports. It leaves the ports after the nodes' free for `--add`. */
 const CLIENT_PORT_OFFSET = 100
 
 const SECRET_FILE = 'cluster.secret'
@@ -177,13 +179,13 @@ async function init(path: string, options: InitOptions): Promise<void> {
     ...peers,
     ...(hasClients ? clientsOn(scheme, hosts[0] ?? LOCAL_HOST, peers) : []),
   ]
-  // Names every mistake in the options before a file is written.
+  // Validate the config first, to report every mistake before any file is written.
   const decoded = decodeConfig({
     ...former,
     peers: [...former.peers, ...joining].map(withoutKey),
   })
   const { cluster } = decoded
-  // Undefined with TLS where another CA issues the certificates.
+  // The certificate directory. Undefined without TLS, or if an external CA issues the certificates.
   const certificates = certificateDirectory(resolvePaths(decoded, path).tls)
   const tlsDir = certificates && (relative('', certificates) || '.')
   if (tlsDir !== undefined && options.add === true && !existsSync(join(tlsDir, 'ca.crt'))) {
@@ -248,7 +250,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
   )
 }
 
-/** Returns the config that the new nodes join; one without peers where it is new. */
+/** Returns the existing config for `--add`, and otherwise a new one without peers. */
 async function formerConfig(
   path: string,
   { cluster, tls, shared, dir, add = false, force = false }: InitOptions,
@@ -275,7 +277,10 @@ async function formerConfig(
   }
 }
 
-/** Returns the pids that have had a certificate: a stolen one would be valid for the new node. */
+/**
+ * Returns the pids that ever had a certificate. They are not reused, since a stolen certificate
+ * would still be valid.
+ */
 async function usedPids(path: string): Promise<readonly Pid[]> {
   const { tls, members } = await readConfig(path)
   const directory = certificateDirectory(tls)
@@ -300,7 +305,7 @@ function secretFileOf(
   )
 }
 
-/** Leaves no secret behind if `use` fails. */
+/** Writes a new cluster secret, and calls `use`. Removes the secret if `use` fails. */
 async function createSecret(file: string, use: () => Promise<void>): Promise<void> {
   await mkdir(dirname(file), { recursive: true, mode: 0o700 })
   await writeSecret(file, generateClusterSecret())
@@ -318,12 +323,12 @@ function certificateOf(directory: string, pid: Pid): Pick<NewNode, 'certFile' | 
   return { certFile: withPid(certFile, pid), keyFile: withPid(keyFile, pid) }
 }
 
-/** Keys are created when everything else is right. */
+/** Removes a peer's key for validation, because keys are created only afterwards. */
 function withoutKey(peer: MemberConfig): MemberConfig {
   return { ...peer, publicKey: undefined }
 }
 
-/** The peers of a config: one per host, at `port` or the next port that is free on that host. */
+/** Creates one new peer per host, at `port` or the next port that the config does not use there. */
 function peersOn(
   scheme: string,
   hosts: readonly string[],
@@ -343,7 +348,7 @@ function peersOn(
     while (taken.has(endpointAt())) own++
     const endpoint = endpointAt()
     taken.add(endpoint)
-    // A socket binds to addresses, not to names.
+    // Bind to all interfaces for a host name, because a socket cannot bind to a name.
     const bind = isIP(host) === 0 && !isLoopback(endpoint) ? { bind: `${scheme}://*:${own}` } : {}
     return { pid, endpoint, ...bind }
   })
@@ -378,13 +383,13 @@ function upCommand(path: string, node: NewNode): string {
   return [programName(), 'up', quoted(path), node.pid, ...key].join(' ')
 }
 
-/** The option of `up` that names the node's secret, and its file. Certificates need none. */
+/** Returns the `up` arguments that pass the node's secret file. Certificates need none. */
 function keyOption({ keyFile, certFile, secretFile }: NewNode): readonly string[] {
   if (secretFile !== undefined) return ['--secret', secretFile]
   return keyFile === undefined || certFile !== undefined ? [] : ['--key', keyFile]
 }
 
-/** The commands that bring the new config to the other machines, whose nodes may run. */
+/** The commands that copy the updated config to the machines of existing nodes. */
 function copies(
   path: string,
   former: readonly MemberConfig[],
@@ -397,7 +402,7 @@ function copies(
   return [...new Set(others)].map((host) => `scp ${quoted(path)} ${quoted(host)}:`)
 }
 
-/** The commands that bring a node to its machine, and start it there. */
+/** The commands that copy a node's files to its machine, and start it there. */
 function remote(path: string, node: NewNode): readonly string[] {
   const { pid, host } = node
   const key = keyOption(node)
@@ -409,7 +414,7 @@ function remote(path: string, node: NewNode): readonly string[] {
   ]
 }
 
-/** As `remote`; the files go where the config expects them. */
+/** The commands that copy a node's config and TLS files to its machine, and start it there. */
 function remoteWithTls(path: string, node: NewNode, { tls }: ListConfig): readonly string[] {
   const { pid, host, certFile, keyFile = '' } = node
   const target = isIPv6(host) ? `[${host}]` : host

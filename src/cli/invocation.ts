@@ -1,10 +1,10 @@
-/** How the user started this program, so that the commands it prints work when they are pasted. */
+/** Builds the command lines that the CLI prints, so that they work when pasted into a shell. */
 import { basename, relative, sep } from 'node:path'
 import { IS_WINDOWS } from '../common/files/windows.ts'
 
 /**
- * Returns the words that start this program again from the current directory: `rx-cluster`,
- * `npx rx-cluster` where a project has it, or `node` and a path in a clone.
+ * Returns the command that runs this program from the current directory: `rx-cluster`,
+ * `npx rx-cluster` for a project dependency, or `node` and a path for a clone.
  */
 export function programName(script = process.argv[1] ?? '', directory = process.cwd()): string {
   if (script.split(sep).includes('node_modules')) return 'npx rx-cluster'
@@ -13,29 +13,29 @@ export function programName(script = process.argv[1] ?? '', directory = process.
   return `node ${quotedPath(path.length < script.length ? path : script)}`
 }
 
-/** Returns a path with `/` between its names, which every system and every shell accepts. */
+/** Returns a path with `/` as its separator, which every OS and shell accepts. */
 export function portablePath(path: string): string {
   return IS_WINDOWS ? path.replaceAll('\\', '/') : path
 }
 
-/** Returns a path as a word of a command. */
+/** Quotes a path for use as a shell argument. */
 export function quotedPath(path: string): string {
   return quoted(portablePath(path))
 }
 
-/** Quotes a word where the shells of this system need that. */
+/** Quotes a word, if necessary, for this platform's shells. */
 export function quoted(word: string): string {
   return IS_WINDOWS ? quotedForWindows(word) : quotedForSh(word)
 }
 
-/** Quotes a word that `ssh` hands to the shell of a server, which splits it once more. */
+/** Quotes a word twice, because `ssh` passes it to a remote shell that splits it again. */
 export function quotedForSsh(word: string): string {
   return quoted(quotedForSh(word))
 }
 
-/** Returns the command that creates a directory and those above it. */
+/** Returns the command that creates a directory and its parents. */
 export function mkdirCommand(directory: string): string {
-  // Outside quotes, the `mkdir` of cmd.exe takes a slash for the start of an option.
+  // Always quote on Windows, where the `mkdir` of cmd.exe reads an unquoted slash as an option.
   return IS_WINDOWS ? `mkdir "${portablePath(directory)}"` : `mkdir -p ${quoted(directory)}`
 }
 
@@ -43,9 +43,10 @@ function quotedForSh(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
-/** Double quotes are the only ones that both cmd.exe and PowerShell know. */
+/** Uses double quotes, the only kind that both cmd.exe and PowerShell understand. */
 function quotedForWindows(word: string): string {
   if (/^[\w+:./-]+$/.test(word)) return word
-  // They still expand `%name%` and `$name` there, unless a quote separates the sign from the name.
+  // Both shells expand `%name%` or `$name` inside quotes, so put a quote between the sign and the
+  // name.
   return /[$%]/.test(word) ? word.replace(/[^\p{L}\w+:./-]+/gu, '"$&"') : `"${word}"`
 }

@@ -1,4 +1,4 @@
-/** The files of secrets that `keygen` and `init` write. */
+/** The secret files that `keygen` and `init` write. */
 import { mkdir, rm, stat, writeFile } from 'node:fs/promises'
 import { CommandError } from './errors.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -9,7 +9,9 @@ import { portablePath } from './invocation.ts'
 
 const SECRET_MODE = 0o600
 const DIRECTORY_MODE = 0o700
-/** Not `*`: the directory may have other files, and certificates are public. */
+/**
+ * Lists only the secrets, not `*`: the directory may have other files, and certificates are public.
+ */
 const GITIGNORE = '/node-*.key\n/ca.key\n/ca.old.key\n/cluster.secret\n'
 
 /** Returns the path of the secret key of a node in a directory. */
@@ -17,7 +19,7 @@ export function keyFileOf(directory: string, pid: Pid): string {
   return portablePath(join(directory, `node-${pid}.key`))
 }
 
-/** Writes a secret that only its user can read. Overwrites no file. */
+/** Writes a secret that only its owner can read. Never overwrites a file. */
 export async function writeSecret(path: string, secret: string): Promise<void> {
   try {
     await writeFile(path, `${secret}\n`, { flag: 'wx', mode: SECRET_MODE })
@@ -43,7 +45,7 @@ export async function ignoreSecrets(directory: string): Promise<void> {
 
 /**
  * Creates a key pair per pid, writes the secret keys into a directory, and calls `use` with the
- * public ones. Leaves no file behind where one cannot be written, or where `use` fails.
+ * public keys. Leaves no file behind if a write or `use` fails.
  */
 export async function createKeyFiles(
   pids: Iterable<Pid>,

@@ -1,4 +1,4 @@
-/** `rx-cluster keygen`: creates keys, the public ones for the config, the secret ones in files. */
+/** `rx-cluster keygen`: creates public keys for the config, and writes the secret keys to files. */
 import { Command } from 'commander'
 import { CommandError, replaceFile } from './errors.ts'
 import { createKeyFiles, keyFileOf, writeSecret } from './key-files.ts'
@@ -97,9 +97,9 @@ function conflictOf(options: KeygenOptions): string | undefined {
 interface Created {
   /** What `--json` prints. */
   readonly result: object
-  /** What is printed otherwise. */
+  /** What is printed without `--json`. */
   readonly text: string
-  /** Where the secrets are, for stderr. */
+  /** A note for stderr about where the secrets are. */
   readonly note: string
 }
 
@@ -117,7 +117,7 @@ async function createShared(path: string): Promise<Created> {
   return { result: { secretFile: path }, text: '', note }
 }
 
-/** Creates a pair per pid. */
+/** Creates a key pair per pid, or updates the certificates of a TLS config. */
 async function createAll(configPath: string, options: KeygenOptions): Promise<Created> {
   const { dir = 'keys', write = false } = options
   const config = await readConfig(configPath)

@@ -6,8 +6,8 @@ import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { runProgram } from './program.ts'
 
-// In `rx-cluster … | head`, the reader closes the pipe early. The command goes on to its own exit
-// code; one that would never end listens for this error too.
+// Tolerate a closed pipe, as in `rx-cluster … | head`, to keep the command's own exit code.
+// Long-running commands listen for this error themselves, and stop.
 process.stderr.on('error', () => undefined)
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') return
@@ -20,8 +20,8 @@ const exitCode = await runProgram(process.argv.slice(2))
 if (exitCode !== undefined) process.exitCode = exitCode
 
 /**
- * Prints the library's warnings in the form of the command's own. Other warnings, `--no-warnings`
- * and `--trace-warnings` stay with Node.js.
+ * Prints the library's warnings in the CLI's own format. Node.js still handles other warnings,
+ * `--no-warnings` and `--trace-warnings`.
  */
 function formatWarnings(): void {
   const printers = process.listeners('warning')

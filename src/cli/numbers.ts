@@ -1,7 +1,7 @@
 /** Parses the integers of options and arguments, and formats integers for output. */
 import { InvalidArgumentError } from 'commander'
 
-/** Returns a parser of an option or argument that is a whole number from `min` to `max`. */
+/** Returns a parser for an integer option or argument from `min` to `max`. */
 export function integerParser(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text)

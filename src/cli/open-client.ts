@@ -15,13 +15,19 @@ import { createServer } from 'node:net'
 import { once } from 'node:events'
 import { parseEndpoint } from '../common/model/endpoint.ts'
 
-/** Who a command is. */
+/** The identity with which a command connects. */
 export interface ClientOptions extends ClientIdentity {
-  /** For a command that runs long: leaves the first clients to the others. */
+  /**
+   * Whether to try the config's last client first, so that a long-running command leaves the first
+   * one free.
+   */
   readonly prefersLast?: boolean
 }
 
-/** Failures after which another client may work, with their advice; the most telling first. */
+/**
+ * The errors after which another client pid may work, with advice. The most informative comes
+ * first.
+ */
 const UNAVAILABLE: ReadonlyMap<ErrorCode, string> = new Map([
   ['ADDRESS_IN_USE', 'Each running command needs its own occasional client.'],
   ['BIND_FAILED', 'Run the command on the host of an occasional client, or add one for this host.'],
@@ -30,10 +36,10 @@ const UNAVAILABLE: ReadonlyMap<ErrorCode, string> = new Map([
 ])
 
 /**
- * Opens the node of `--as`, or else the first occasional client that is free on this host. If
- * `config` is a `join:` target, joins that cluster instead.
+ * Opens the node with the pid from `--as`, or else the first occasional client that is free on this
+ * host. If `config` is a `join:` target, joins that cluster instead.
  *
- * @throws UsageError if the config has none; ClusterError as `createNode` does
+ * @throws UsageError if the config has no occasional client; ClusterError as `createNode` does
  */
 export async function openClient(config: string, options: ClientOptions): Promise<ClusterNode> {
   if (isJoinTarget(config)) return openJoinedClient(config, options)
@@ -45,7 +51,7 @@ export async function openClient(config: string, options: ClientOptions): Promis
       ...(insecure === undefined ? {} : { insecure }),
       secretKeyFile: key ?? (secret === undefined ? client && findKey(config, client) : undefined),
       clusterSecretFile: secret,
-      // Commands report which nodes they can reach.
+      // Connect eagerly, because commands report which nodes they can reach.
       connect: 'eager',
     })
     // Discards the application's broadcasts, which would otherwise back up at their senders.
@@ -72,7 +78,7 @@ export async function openClient(config: string, options: ClientOptions): Promis
   throw new UsageError(`${config} has no occasional client for this command: ${advice}`)
 }
 
-/** Checked first: a node would wait a second for the address of a running command. */
+/** Throws at once if an address is in use. A node would first wait a second for it. */
 async function requireFree(bind: string): Promise<void> {
   const address = parseEndpoint(bind)
   if (address === undefined || 'name' in address) return
@@ -82,18 +88,21 @@ async function requireFree(bind: string): Promise<void> {
     await once(server.listen(Number(address.port), host), 'listening')
     await once(server.close(), 'close')
   } catch (cause) {
-    // The node reports other failures when it binds.
+    // Ignore other errors, which the node reports when it binds.
     if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') return
     throw new ClusterError('ADDRESS_IN_USE', `${bind} is in use`, { cause })
   }
 }
 
-/** A client that binds to every address can listen on any host, but gets replies only on its own. */
+/**
+ * Returns whether a client's endpoint is this host. A wildcard bind succeeds anywhere, but replies
+ * go to the endpoint.
+ */
 function namesThisHost({ endpoint }: Peer): boolean {
   return /\/\/([^.:]+)/.exec(endpoint)?.[1] === hostname().split('.')[0]
 }
 
-/** Looks where `init` writes a key, and where its `scp` commands put one. */
+/** Finds a client's key file where `init` writes it, or where its `scp` commands copy it. */
 function findKey(config: string, { pid, publicKey }: Peer): string | undefined {
   if (publicKey === undefined) return undefined
   const folders = [join(dirname(config), 'keys'), dirname(config), 'keys']

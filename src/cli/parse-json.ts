@@ -4,7 +4,7 @@ import { isTooDeep } from '../common/codec/json-message.ts'
 import { CommandError } from './errors.ts'
 import { inexactNumber } from '../common/base/exact-json.ts'
 
-/** @throws SyntaxError for invalid JSON, CommandError for a value that no message can hold */
+/** @throws SyntaxError for invalid JSON, or CommandError for a value that cannot be sent exactly */
 export function parseExactJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
   if (isTooDeep(value)) throw new CommandError(`the value nests more than ${DEPTH_MAX} levels`)

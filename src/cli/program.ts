@@ -9,7 +9,7 @@ import { decodeUtf8 } from '../common/base/decode-utf8.ts'
 import { readFile } from 'node:fs/promises'
 import { escapeLines } from '../common/base/escape-text.ts'
 
-/** The commands, in the order of the help. They load lazily, because all together take 0.5 s. */
+/** The commands, in help order. They load lazily, because loading all takes 0.5 s. */
 const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   demo: async () => (await import('./demo/demo.ts')).demoCommand(),
   init: async () => (await import('./init.ts')).initCommand(),
@@ -29,7 +29,7 @@ const COMPLETION = 'completion'
 /** Prints commander's help texts and usage errors. */
 const OUTPUT = {
   writeOut: (text: string) => void process.stdout.write(paintLines(text, process.stdout)),
-  // Commander repeats what it cannot use, which may be a secret in the wrong place.
+  // Hide secrets, because commander echoes invalid arguments, which may be misplaced secrets.
   writeErr: (text: string) =>
     void process.stderr.write(paintLines(escapeLines(hideSecrets(text)), process.stderr)),
 }
@@ -81,8 +81,8 @@ function packageVersion(): string {
 }
 
 /**
- * Refuses an argument that is not UTF-8, whose invalid bytes Node.js has replaced with U+FFFD. Only
- * warns where the original bytes are gone: outside Linux, or under npx.
+ * Rejects an argument that is not UTF-8. Node.js replaces invalid bytes with U+FFFD, so this reads
+ * the originals from `/proc`. Outside Linux or under npx they are gone, and it only warns.
  */
 async function checkEncoding(args: readonly string[]): Promise<void> {
   if (!args.some((text) => text.includes('\uFFFD'))) return

@@ -1,4 +1,4 @@
-/** The first and the last step of replacing the CA in a directory of `createCertificates`. */
+/** The first and last steps of rotating the CA in a certificate directory. */
 import { X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readFile, rename, rm } from 'node:fs/promises'
@@ -22,7 +22,7 @@ export async function addCa(directory: string): Promise<void> {
   try {
     const created = issuerIn(scratch)
     await createCertificate(orderOfCa(created))
-    // In this order, every key has its certificate wherever the command is interrupted.
+    // Write the certificate first, so that every key has one even if the command is interrupted.
     await replaceFile(certFile, [...trusted, await readFile(created.certFile, 'utf8')].join('\n'))
     if (existsSync(keyFile)) await whenReleased(() => rename(keyFile, oldKeyFile))
     await whenReleased(() => rename(created.keyFile, keyFile))
@@ -31,7 +31,10 @@ export async function addCa(directory: string): Promise<void> {
   }
 }
 
-/** Leaves only the CA of `ca.key`, unless a node's certificate in the directory needs another. */
+/**
+ * Removes all CAs except the one for `ca.key`. Throws if a node's certificate still needs an old
+ * CA.
+ */
 export async function dropOldCas(
   directory: string,
   nodes: readonly { readonly certFile: string }[],

@@ -1,4 +1,4 @@
-/** Joins a cluster and serves its page until a signal arrives, or the output is closed. */
+/** Joins a cluster and serves the dashboard until a signal arrives or stdout is closed. */
 import {
   type Observable,
   distinctUntilKeyChanged,
@@ -19,7 +19,7 @@ import { dashboardRoutes } from '../dashboard/server/routes.ts'
 import type { NodeView } from '../dashboard/server/view.ts'
 
 /**
- * @param work runs while the page is served. It gets the address, and must subscribe to the
+ * @param work runs while the page is served. It receives the page's URL, and must subscribe to the
  *   reports of the nodes exactly once.
  */
 export async function runDashboard(

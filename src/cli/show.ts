@@ -1,4 +1,4 @@
-/** `rx-cluster show`: draws the recording of a node as marbles. */
+/** `rx-cluster show`: draws a node's recording as a marble diagram. */
 import { Command } from 'commander'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { Recording } from '../node/recording/recording.ts'
@@ -45,7 +45,7 @@ export function showCommand(): Command {
   return createCommand('show').action(show)
 }
 
-/** Creates the former name of `show`. */
+/** Creates the `replay` command, the former name of `show`. */
 export function formerReplayCommand(): Command {
   return createCommand('replay').action((path: string, options: ShowOptions) => {
     console.error('rx-cluster replay is now called rx-cluster show')

@@ -146,14 +146,14 @@ function remove(
   }
   return useStore(config, options, async ({ store, first }) => {
     if (options.prefix !== true) {
-      // Unlike `delete`, a transaction tells whether the key was there.
+      // Use a transaction, because `delete` does not report whether the key existed.
       const ifMissing = [{ key: fullKey('delete', '', key), ifRevision: 0 }]
       const deletion = store.transact({ if: ifMissing, then: [], else: [{ delete: key }] })
       const { isDone: wasMissing, revision } = await first(deletion, UNCERTAIN)
       if (wasMissing) console.error(`there is no key ${jsonLine(key)}. ${LOCKS_STAY}`)
       return printRevision({ revision }, options)
     }
-    // The timeout applies to reaching the store: many parts take longer as a whole.
+    // Apply the timeout only to reaching the store, since deleting in parts may take longer.
     if (options.inParts === true) await first(store.list(key, { limit: 1 }))
     const done = await (options.inParts === true
       ? firstValueFrom(store.deletePrefix(key, { atomic: false }))
@@ -167,7 +167,7 @@ function list(config: string, prefix: string | undefined, options: StoreOptions)
   return useStore(config, options, async ({ store, first }) => {
     const access = StoreClient.accessOf(store as StoreClient)
     const query = { type: 'list', prefix: prefix ?? '', first: '', limit: Infinity } as const
-    // The timeout applies to each page: a large store takes longer as a whole.
+    // Apply the timeout per page, since listing a large store may take longer.
     const listing = defer(() => first(access.read(query, 'linearizable'))).pipe(
       expand(({ more }) => (more === undefined ? EMPTY : first(more))),
       mergeMap(({ records }) => records),
@@ -218,7 +218,7 @@ function members(config: string, options: StoreOptions): Promise<void> {
     if (rows.every(({ role }) => role === undefined)) process.exitCode = EXIT.failed
     if (options.json === true) for (const row of rows) console.log(jsonLine(row))
     else {
-      // Revisions have 16 digits after a restore.
+      // Size the column to fit, because revisions have 16 digits after a restore.
       const width = Math.max(10, ...rows.map(({ revision = 0 }) => formatInteger(revision).length))
       console.log(`     pid  role         ${'revision'.padStart(width)}       bytes`)
       for (const row of rows) console.log(escapeText(rowText(row, width)))
@@ -226,7 +226,7 @@ function members(config: string, options: StoreOptions): Promise<void> {
   })
 }
 
-/** A replica, or why it has not answered. */
+/** A replica's status, or why it has not answered. */
 type MemberRow = { readonly pid: Pid; readonly problem?: string } & Partial<MemberStatus>
 
 function rowText(row: MemberRow, revisionWidth: number): string {
@@ -244,7 +244,7 @@ function rowText(row: MemberRow, revisionWidth: number): string {
 
 function transfer(config: string, to: Pid | undefined, options: StoreOptions): Promise<void> {
   return useStore(config, options, async ({ node, members: pids, store, first }) => {
-    // It waits for a leader, and finds a member that answers.
+    // Read first, to wait for a leader and to find a member that answers.
     await first(store.list('', { limit: 1 }))
     const channel = groupChannel(node, 'store', options.group)
     const definition = storeRequests(options.group)
@@ -259,7 +259,7 @@ function transfer(config: string, to: Pid | undefined, options: StoreOptions): P
       )
       if (isClusterError(leader, 'REMOTE_ERROR')) {
         const { code, message } = leader.cause as ClusterError
-        // Another member would only repeat the attempt, which holds up writes.
+        // Do not try another member: it would repeat the attempt, which blocks writes.
         if (code === 'TRANSFER_FAILED') throw new ClusterError(code, message)
       }
       if (isError(leader) && pid !== up.at(-1)) continue
@@ -278,13 +278,13 @@ function printRevision({ revision }: { readonly revision: number }, { json }: St
   console.log(json === true ? jsonLine({ revision }) : `revision ${revision}`)
 }
 
-/** A value on the command line: what is no JSON is a text. */
+/** Parses a command-line value as JSON, falling back to a plain string. */
 function valueOf(text: string): unknown {
   try {
     return fromJson(parseExactJson(text))
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
-    // cmd.exe passes single quotes on.
+    // Allow for a leading single quote, which cmd.exe does not strip.
     if (/^\s*(?:'?[{[]|")/.test(text)) {
       const warning = 'Warning: the value looks like malformed JSON, so it is stored as a string'
       const reason = hideSecrets(describeJsonError(text, error))

@@ -5,7 +5,7 @@ import { paint } from './colors.ts'
 /** A column's title and cell. A title that begins with `>` aligns its column to the right. */
 export type Column<Row> = readonly [title: string, cell: (row: Row) => string | number | undefined]
 
-/** Leaves out the columns for which no row has a value. */
+/** Prints a table, omitting the columns for which no row has a value. */
 export function printTable<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): void {
   const padded = columns
     .filter(([, cell]) => rows.some((row) => cell(row) !== undefined))

@@ -1,4 +1,4 @@
-/** `rx-cluster up`: runs one node, for a user at a terminal or a program behind a pipe. */
+/** `rx-cluster up`: runs one node, for a user at a terminal or for a program on a pipe. */
 import { COLORED, JSON_LINES, type LineFormat, type ParsedLine } from './up/line-format.ts'
 import { type MetricsAddress, parseMetricsAddress, serveMetrics } from './up/metrics-server.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
@@ -116,9 +116,9 @@ async function up(
     clusterSecretFile: secret,
     ...(record === undefined && payloads !== true ? {} : { recordEvents: RECORDED_EVENTS }),
   })
-  // Completes when the node closes.
+  // No need to unsubscribe: this completes when the node closes.
   if (options.dashboard ?? payloads) serveDashboard(node, { payloads }).subscribe()
-  // Before anything else runs that would have to be stopped where the port is taken.
+  // Start the server first, so that there is nothing else to stop if its port is taken.
   const server = options.metrics && (await serveMetrics(node, options.metrics))
   const format = json === true ? JSON_LINES : COLORED
   const deadLetters = printEvents(node, format)
@@ -126,7 +126,7 @@ async function up(
   try {
     following = followSources(node, path, options)
   } catch (error) {
-    // What is open keeps the process alive.
+    // Close both, or they would keep the process alive.
     server?.close()
     await node.close()
     throw error
@@ -143,12 +143,13 @@ async function up(
   if (record !== undefined && recording !== undefined) {
     await writeOutput(record, renderRecording(recording))
   }
-  // A service that is stopped has not failed because of a loss that it reported long ago.
+  // After a signal, count only losses during shutdown: a stopped service has not failed because of
+  // an old loss.
   const lost = isSignalled ? deadLetters.count - deadBefore : deadLetters.count + refused
   if (lost > 0) process.exitCode = EXIT.failed
 }
 
-/** Fails at the start, because a recording that cannot be written at the end is lost. */
+/** Checks the directory up front, because a recording that cannot be written at exit is lost. */
 async function requireDirectory(directory: string): Promise<void> {
   await access(directory).catch(({ code, message }: NodeJS.ErrnoException) => {
     if (code !== 'ENOENT') throw new CommandError(`cannot record: ${message}`)
@@ -157,7 +158,7 @@ async function requireDirectory(directory: string): Promise<void> {
   })
 }
 
-/** Prints envelopes, dead letters and events. @returns counts the dead letters */
+/** Prints envelopes, dead letters and events. @returns a live count of the dead letters */
 function printEvents(node: ClusterNode, format: LineFormat): { readonly count: number } {
   const deadLetters = { count: 0 }
   node.inbox.subscribe((envelope) => console.log(format.envelope(envelope)))
@@ -169,7 +170,7 @@ function printEvents(node: ClusterNode, format: LineFormat): { readonly count: n
     const line = format.event(event)
     if (line !== undefined) console.log(line)
   }
-  // Links that changed before this subscription emit no event any more.
+  // Print the current link states, since their events were emitted before this subscription.
   for (const [pid, { state, reason }] of node.links.value)
     if (state !== 'connecting') print({ type: 'link', pid, state, reason })
   node.events.subscribe(print)
@@ -185,7 +186,9 @@ function printWaiting(node: ClusterNode, format: LineFormat): void {
   if (waiting.length > 0) console.log(format.closing(waiting))
 }
 
-/** Sends the lines of stdin until a signal or a closed output, or its end if `stay` is not set. */
+/**
+ * Sends stdin's lines until a signal arrives, stdout closes, or (without `stay`) the input ends.
+ */
 async function sendLines(
   node: ClusterNode,
   format: LineFormat,
@@ -203,7 +206,7 @@ async function sendLines(
   })
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
-      // A signal while the node closes does not wait until the queues are empty.
+      // Exit immediately on a signal during shutdown, without waiting for the queues to drain.
       if (stopRequest.signal.aborted) process.exit(signal === 'SIGINT' ? 130 : 143)
       stop()
     })
@@ -218,7 +221,7 @@ async function sendLines(
         refused++
         console.log(format.invalid(parsed.problem, number))
       }
-      // A file can be read faster than a peer accepts its lines.
+      // Apply backpressure, because a file can be read faster than a peer accepts its lines.
       while (!stopRequest.signal.aborted && isBackedUp(node)) await sleep(BACKED_UP_POLL_MS)
     }
   } catch (error) {
@@ -230,7 +233,7 @@ async function sendLines(
   }
   if (stay && !stopRequest.signal.aborted) await once(stopRequest.signal, 'abort')
   if (stopRequest.signal.aborted) return { isSignalled: true, refused }
-  // What waits is printed next, and a signal ends it.
+  // Mark the node as stopping, so that the next signal exits immediately.
   stopRequest.abort()
   const reason = format.inputEnded()
   if (reason !== undefined) console.log(reason)

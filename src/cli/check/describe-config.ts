@@ -1,4 +1,4 @@
-/** Describes a config in lines of text. */
+/** Describes a config as text. */
 import type { Config } from '../../node/config/config.ts'
 import { LIMIT_KEYS } from '../../node/config/config-codecs.ts'
 import type { KeysOf } from './member-keys.ts'
@@ -47,7 +47,7 @@ function nodeLines(nodes: readonly NamedNode[]): string[] {
   )
 }
 
-/** A line per public key, with the pid and the fingerprint, and an empty one; none without keys. */
+/** Returns a table of pids and public key fingerprints, or no lines if there are no keys. */
 function keyLines(nodes: readonly NamedNode[], keysOf: KeysOf): string[] {
   const width = Math.max(...nodes.map(({ pid }) => String(pid).length), 'pid'.length)
   const lines = nodes.flatMap(({ pid }) =>
@@ -93,7 +93,7 @@ function limitText(key: keyof Limits, value: Limits[keyof Limits]): string {
   return key.endsWith('Bytes') ? formatBytes(value) : formatInteger(value)
 }
 
-/** Formats a whole number of MiB or KiB as such, and any other number in bytes. */
+/** Formats a size in MiB or KiB if it divides evenly, and otherwise in bytes. */
 function formatBytes(bytes: number): string {
   for (const [unit, size] of [
     ['MiB', 2 ** 20],

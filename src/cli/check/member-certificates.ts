@@ -1,4 +1,4 @@
-/** Checks the certificates of a config that are on this machine. */
+/** Checks those certificates of a config that are present on this machine. */
 import { existsSync } from 'node:fs'
 import type { Config } from '../../node/config/config.ts'
 import { credentialSourceOf, refuseCertificates } from '../../node/config/tls-settings.ts'
@@ -12,13 +12,13 @@ import type { Pid } from '../../common/model/pid.ts'
 export interface MemberCertificate {
   readonly pid: Pid
   readonly certFile: string
-  /** The earlier of its own end and that of its CA. */
+  /** When the certificate or its CA expires, whichever is earlier. */
   readonly expiresAt: string
 }
 
 /**
- * Returns undefined for a config without TLS. Rejects as the start of a node would, but only warns
- * of what the application's options or another machine may supply.
+ * Validates the certificates as a starting node would, but only warns about files that the
+ * application or another machine may supply. Returns undefined without TLS.
  */
 export async function memberCertificates(
   config: Config,
@@ -56,14 +56,15 @@ export async function memberCertificates(
       else failures.set(certFile, error)
     }
   }
-  // A path without `{pid}` holds the certificate of one member only.
+  // Ignore failures for a file that is valid for another member: a path without `{pid}` holds only
+  // one member's certificate.
   for (const { certFile } of valid) failures.delete(certFile)
   if (failures.size > 0) throw [...failures.values()][0]
   if (valid.length === 0 && absence !== undefined) warn(`no certificate was checked: ${absence}`)
   return valid
 }
 
-/** Describes them in lines of text. */
+/** Describes the certificates as lines of text. */
 export function certificateLines(
   { members }: Config,
   certificates: readonly MemberCertificate[],

@@ -1,4 +1,4 @@
-/** The public keys of the nodes that a config names, by what it lists or by a secret. */
+/** Finds the public keys of a config's nodes, which are listed or derived from a secret. */
 import type { Config, Member } from '../../node/config/config.ts'
 import type { NamedNode } from './named-nodes.ts'
 import type { Secrets } from '../../common/keys/read-secrets.ts'
@@ -8,12 +8,12 @@ import { listsKeys } from '../../node/config/node-keys.ts'
 import { nodeConfig } from '../../node/config/node-config.ts'
 import { publicKeyTexts, publicKeysOf } from '../../common/keys/peer-keys.ts'
 
-/** The public keys of a node. */
+/** Returns the public keys of a node. */
 export type KeysOf = (pid: NamedNode['pid']) => readonly Uint8Array[]
 
 /**
- * Returns the public keys of every member, and checks the secret as the start of a node does;
- * undefined where the cluster has no keys.
+ * Returns a lookup of the members' public keys, or undefined if the cluster has no keys. Validates
+ * the secret as a starting node would.
  */
 export function memberKeys(config: Config, secrets: Secrets): KeysOf | undefined {
   if (config.self !== undefined) return ownKeys(config, config.self, secrets)
@@ -28,7 +28,7 @@ export function memberKeys(config: Config, secrets: Secrets): KeysOf | undefined
   return (pid) => (listed ? listedKeys(config, pid) : (keys?.publicKeysOf(Number(pid)) ?? []))
 }
 
-/** Returns the public keys of the node that a config names alone. */
+/** Returns the public keys for a config that describes only one node (`self`). */
 function ownKeys(
   config: Config,
   self: Pick<Member, 'publicKey'>,
@@ -39,7 +39,7 @@ function ownKeys(
   }
   const anyPid = 0
   const { keys } = nodeConfig(config, anyPid, { ...secrets, insecure: true })
-  // What follows from the secret of the cluster depends on the pid.
+  // Omit keys derived from the cluster secret: they depend on the pid, which is unknown here.
   return () => (keys === undefined || keys.isDerived ? [] : keys.publicKeysOf(anyPid))
 }
 

@@ -1,4 +1,4 @@
-/** Checks the setting `nats` of a config, without connecting. */
+/** Checks the `nats` setting of a config, without connecting. */
 import type { Config } from '../../node/config/config.ts'
 import { natsAccessOf } from '../../node/config/nats-settings.ts'
 import { transportOf } from '../../common/model/endpoint.ts'
@@ -8,11 +8,11 @@ import { usesTls } from '../../common/model/nats.ts'
 export interface NatsServers {
   readonly servers: readonly string[]
   readonly tls: boolean
-  /** Whether nodes have credentials that can prove a pid, which a token cannot. */
+  /** Whether nodes have credentials that can prove their pid. A token cannot. */
   readonly authenticated: boolean
 }
 
-/** Returns undefined for a config without NATS. Throws as the start of a node would. */
+/** Validates the NATS settings as a starting node would. Returns undefined without NATS. */
 export function natsServers(config: Config): NatsServers | undefined {
   const [first = config.self] = config.members.values()
   if (transportOf(first?.endpoint ?? '') !== 'nats') return undefined
@@ -25,7 +25,7 @@ export function natsServers(config: Config): NatsServers | undefined {
   }
 }
 
-/** Describes them in lines of text. */
+/** Describes the NATS settings as lines of text. */
 export function natsLines({ servers, tls, authenticated }: NatsServers): readonly string[] {
   if (servers.length === 0) {
     return [

@@ -1,4 +1,4 @@
-/** The completion of bash. It also works in version 3.2, which macOS has. */
+/** Completion for bash, including version 3.2, which macOS ships. */
 import { type CommandEntry, allCommands, wordsOf } from './command-tree.ts'
 
 /** Returns a script that completes the commands and options of a program. */

@@ -1,10 +1,10 @@
-/** The commands and options of a program, as the scripts of all shells need them. */
+/** Describes a program's commands and options for the completion scripts. */
 import type { Argument, Command, Option } from 'commander'
 
-/** What a value is: a path, which the shell completes, one of some words, or anything else. */
+/** How to complete a value: as a path, not at all, or from a list of choices. */
 export type ValueKind = 'path' | 'other' | readonly string[]
 
-/** An option, with every way to write it. */
+/** An option, with its short and long flags. */
 export interface OptionEntry {
   readonly flags: readonly string[]
   readonly about: string
@@ -12,9 +12,9 @@ export interface OptionEntry {
   readonly value?: ValueKind
 }
 
-/** A command, which may have commands of its own. */
+/** A command, which may have subcommands. */
 export interface CommandEntry {
-  /** The words that lead to it: `rx-cluster store get`. */
+  /** The full command name, such as `rx-cluster store get`. */
   readonly words: string
   readonly about: string
   readonly commands: readonly CommandEntry[]
@@ -22,10 +22,10 @@ export interface CommandEntry {
   readonly arguments: readonly ValueKind[]
 }
 
-/** Placeholders of values that are paths, as `--key <file>` names them. */
+/** The placeholder names that stand for paths, such as `file` in `--key <file>`. */
 const PATHS = new Set(['config', 'recording', 'file', 'dir'])
 
-/** Reads the visible commands and options of a program, with its helps and its version. */
+/** Reads a program's visible commands and options, including help and version. */
 export function commandTree(command: Command, parent = ''): CommandEntry {
   const words = `${parent} ${command.name()}`.trim()
   const help = command.createHelp()
@@ -43,12 +43,12 @@ export function commandTree(command: Command, parent = ''): CommandEntry {
   }
 }
 
-/** Returns a command and all below it. */
+/** Returns a command and all its subcommands, recursively. */
 export function allCommands(entry: CommandEntry): readonly CommandEntry[] {
   return [entry, ...entry.commands.flatMap(allCommands)]
 }
 
-/** Returns the words that a shell offers in place of the arguments of a command. */
+/** Returns the completions for a command's arguments: subcommands and choices. */
 export function wordsOf({ commands, arguments: values }: CommandEntry): readonly string[] {
   const names = commands.map(({ words }) => words.slice(words.lastIndexOf(' ') + 1))
   return [...names, ...values.flatMap((value) => (typeof value === 'string' ? [] : value))]

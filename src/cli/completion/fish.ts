@@ -1,4 +1,4 @@
-/** The completion of fish. */
+/** Completion for fish. */
 import { type CommandEntry, type OptionEntry, allCommands, wordsOf } from './command-tree.ts'
 
 /** Returns a script that completes the commands and options of a program. */

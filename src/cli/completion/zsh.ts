@@ -1,4 +1,4 @@
-/** The completion of zsh. */
+/** Completion for zsh. */
 import { type CommandEntry, allCommands, wordsOf } from './command-tree.ts'
 
 /** Returns a script that completes the commands and options of a program. */
@@ -59,7 +59,7 @@ ${cases.join('\n')}
 compdef _rx_cluster ${name}`
 }
 
-/** A word with its description, as `_describe` reads them. */
+/** Formats a word and its description for zsh's `_describe`. */
 function described(word: string, about = ''): string {
   const text = about === '' ? word : `${word}:${about}`
   return `'${text.replaceAll("'", "'\\''")}'`

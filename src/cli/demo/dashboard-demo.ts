@@ -38,7 +38,8 @@ export async function dashboardDemo(peers: number, kills: boolean): Promise<void
     await killChild(children.get(pid) as ChildProcess)
     return pid
   }).pipe(delay(DOWN_MS), tap(start))
-  // npm passes on the terminal's ^C, and that second signal must not interrupt the clean-up.
+  // Ignore further SIGINTs: npm forwards the terminal's ^C, and that duplicate must not interrupt
+  // the cleanup.
   const ignore = (): void => undefined
   try {
     await writeFile(config, JSON.stringify(await localConfig(peers, 1)))

@@ -4,14 +4,14 @@ import type { SequenceRange } from './ipc.ts'
 /** Counts the deliveries of one run. `expected = delivered + lost`. */
 export class DeliveryCount {
   readonly #peers: number
-  /** The number of messages of each sender. */
+  /** The number of messages per sender. */
   readonly messages: number
-  /** By receiver and sender: 1 for each sequence number that was received. */
+  /** A flag per received sequence number, keyed by receiver and sender. */
   readonly #receivedFlags = new Map<string, Uint8Array>()
   readonly #receivedCounts: number[]
   delivered = 0
   duplicated = 0
-  /** Messages with a sender or a sequence number that does not exist. */
+  /** The number of messages with an impossible sender or sequence number. */
   invented = 0
 
   constructor(peers: number, messages: number) {
@@ -28,7 +28,7 @@ export class DeliveryCount {
     return this.expected - this.delivered
   }
 
-  /** Returns the number of different messages that a receiver got. */
+  /** Returns the number of distinct messages that a node has received. */
   receivedBy(pid: number): number {
     return this.#receivedCounts[pid] ?? 0
   }

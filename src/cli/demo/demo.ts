@@ -12,7 +12,9 @@ import { paint } from '../colors.ts'
 import { type ProgressView, progressView } from './progress.ts'
 import { tmpdir } from 'node:os'
 
-/** A port that was free may be taken when a node binds it: then all of it is tried again. */
+/**
+ * Maximum number of runs. The demo restarts if another process takes a port before a node binds it.
+ */
 const ATTEMPTS_MAX = 5
 
 const PEERS_MAX = 200
@@ -68,7 +70,7 @@ export function demoCommand(): Command {
 
 async function demo(options: DemoOptions): Promise<void> {
   const { peers, messages, json = false } = options
-  // The keys of another cluster are none of the demo.
+  // Ignore keys in the environment, which belong to another cluster.
   for (const name of KEY_VARIABLES) delete process.env[name]
   if (options.dashboard === true) {
     return (await import('./dashboard-demo.ts')).dashboardDemo(peers, options.kill)
@@ -118,7 +120,7 @@ async function runOnce(
 ): Promise<DemoResult> {
   let view: ProgressView | undefined
   const run = new DemoRun(config, peers, (line) => view?.log(line))
-  /** Shows the progress of one part. */
+  /** Runs one phase of the demo, and shows its progress. */
   const shown = async <T>(part: () => Promise<T>): Promise<T> => {
     view = progressView(out, () => run.rows())
     try {
@@ -155,7 +157,7 @@ function isFlawless(result: { lost: number; duplicated: number; dead?: number })
   return result.lost === 0 && result.duplicated === 0 && (result.dead ?? 0) === 0
 }
 
-// Lines of up to 60 columns, for narrow terminals.
+// Keep these lines within 60 columns, for narrow terminals.
 
 function broadcastLines(result: BroadcastResult, out: NodeJS.WriteStream): readonly string[] {
   const { sent, delivered, dead, lost, duplicated, perSecond } = result

@@ -3,12 +3,12 @@
 /** Messages received from `sender` in order: the sequence numbers from `first` to `last`. */
 export type SequenceRange = readonly [sender: number, first: number, last: number]
 
-/** What a node says of all envelopes that it has sent so far. */
+/** A node's counts of the envelopes that it has sent so far. */
 export interface SentEnvelopes {
   readonly sent: number
   readonly delivered: number
   readonly inFlight: number
-  /** Dead letters whose outcome is `unknown`: the receiver may have had them. */
+  /** Dead letters whose outcome is `unknown`: they may have been received. */
   readonly unknown: number
   readonly notDelivered: number
 }
@@ -22,18 +22,18 @@ export type WorkerMessage =
   /** What has changed since the last report. */
   | {
       readonly type: 'report'
-      /** What the inbox emitted, in order, and the time of the last message. */
+      /** What the inbox emitted, in order. `atMs` is the time of the last message. */
       readonly ranges: readonly SequenceRange[]
       readonly atMs: number
       readonly envelopes: SentEnvelopes
     }
   | { readonly type: 'failed'; readonly code: string; readonly message: string }
 
-/** From the parent to a worker: to broadcast the numbers from `first` to before `end`. */
+/** Tells a worker to broadcast the numbers from `first` up to, but excluding, `end`. */
 export interface ParentMessage {
   readonly first: number
   readonly end: number
-  /** Without it, as fast as the slowest peer accepts them. */
+  /** The send rate. Default: as fast as the slowest peer accepts messages. */
   readonly perSecond?: number
 }
 

@@ -4,12 +4,12 @@ import { once } from 'node:events'
 
 /**
  * Returns a config with the pids 1 to `count`, each on a port that is free now. Another process may
- * take a port before the node binds it: then try again with another config.
+ * take a port before the node binds it: if so, retry with a new config.
  *
  * @param clients the number of occasional clients, which take the following pids
  */
 export async function localConfig(count: number, clients = 0): Promise<object> {
-  // All ports are held at once, so that no two nodes get the same.
+  // Hold all ports at once, so that no two nodes get the same port.
   const servers = Array.from({ length: count + clients }, () =>
     createServer().listen(0, '127.0.0.1'),
   )

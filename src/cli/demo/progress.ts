@@ -1,4 +1,4 @@
-/** The progress of the demo: a table that is redrawn on a terminal, lines of text elsewhere. */
+/** Shows the demo's progress: a live table on a terminal, and log lines otherwise. */
 import { formatInteger } from '../numbers.ts'
 import { paint } from '../colors.ts'
 
@@ -14,9 +14,9 @@ export interface PeerProgress {
   readonly expected: number
 }
 
-/** Prints the progress until it is ended. */
+/** Prints progress until `end` is called. */
 export interface ProgressView {
-  /** Prints a line, unless a table shows the same. */
+  /** Prints a line, except on a terminal, where the table shows the same information. */
   log(line: string): void
   /** Prints the final state. */
   end(): void
@@ -61,7 +61,7 @@ function painted(line: string, out: NodeJS.WriteStream): string {
 function terminalView(out: NodeJS.WriteStream, rows: () => readonly PeerProgress[]): ProgressView {
   let height = 0
   const render = (): void => {
-    // The cursor cannot move up to lines that have scrolled out of the terminal.
+    // Fit the table to the terminal, because the cursor cannot reach lines that have scrolled off.
     const linesMax = Math.max(2, (out.rows ?? 24) - 3)
     const lines = renderProgress(rows())
     const visibleLines =

@@ -12,12 +12,15 @@ import { wallClockMs } from './ipc.ts'
 
 /** The demo gives up after this time without progress. */
 const STALL_MS = 30_000
-/** The first part of the messages warms up, and is no part of the rate. */
+/** The fraction of the messages that serves as warm-up, and is excluded from the rate. */
 const WARM_UP = 0.25
-/** The stream in which a process is killed: for two seconds, after a quarter of it. */
+/**
+ * The traffic of the restart phase. It lasts two seconds, and a process is killed a quarter of the
+ * way in.
+ */
 const STREAM = { messages: 2_000, perSecond: 1_000, killedAfter: 0.25 }
 
-/** What became of messages that all processes broadcast at full speed. */
+/** The result of all processes broadcasting at full speed. */
 export interface BroadcastResult {
   readonly peers: number
   readonly sent: number
@@ -29,16 +32,16 @@ export interface BroadcastResult {
   readonly perSecond: number
 }
 
-/** What became of a stream of messages while one process was killed and started again. */
+/** The result of steady broadcasts while one process was killed and restarted. */
 export interface RestartResult {
   readonly pid: number
-  /** From its death until it was connected to all peers again. */
+  /** The time from the kill until the process was reconnected to all peers. */
   readonly downMs: number
-  /** Messages between the processes that lived on. */
+  /** Messages between the surviving processes. */
   readonly delivered: number
   readonly lost: number
   readonly duplicated: number
-  /** Messages of the others to the process that was killed: `sent = delivered + dead letters`. */
+  /** Messages to the killed process: `sent = delivered + dead letters`. */
   readonly toKilled: {
     readonly sent: number
     readonly delivered: number
@@ -54,18 +57,24 @@ interface Worker {
   stderr: string
 }
 
-/** Runs the demo once: `connect`, then `broadcast`, then `restartOne`, and `kill` in any case. */
+/**
+ * Runs the demo once. Call `connect`, `broadcast` and `restartOne` in order, and always `kill` at
+ * the end.
+ */
 export class DemoRun {
   readonly #config: string
   readonly #peers: number
   readonly #log: (line: string) => void
   readonly #workers = new Map<number, Worker>()
-  /** Emits after each message of a worker, and errors when the run has failed. */
+  /** Emits after each message from a worker, and errors if the run fails. */
   readonly #changed = new Subject<void>()
   #count: DeliveryCount
-  /** The first number of the messages that are counted now. */
+  /** The first sequence number of the current phase. */
   #first = 0
-  /** The process that is killed. What it sends itself is not counted, because it may be cut off. */
+  /**
+   * The pid of the killed process. Its own messages are not counted, because the kill may cut them
+   * off.
+   */
   #victim: number | undefined
   #lastReceivedMs = 0
   #ended = false
@@ -84,7 +93,7 @@ export class DemoRun {
     await this.#untilReady()
   }
 
-  /** Lets each process broadcast this many messages at full speed. */
+  /** Makes each process broadcast `messages` messages at full speed. */
   async broadcast(messages: number): Promise<BroadcastResult> {
     const count = (this.#count = new DeliveryCount(this.#peers, messages))
     const { expected } = count
@@ -99,7 +108,7 @@ export class DemoRun {
     for (const worker of this.#workers.values()) worker.state = 'done'
     const { delivered, lost, duplicated, invented } = count
     const endMs = this.#lastReceivedMs
-    // Few messages are all in the first report: then the rate is that of all.
+    // A short run may arrive in a single report. The rate then includes the warm-up.
     const isRated = delivered > warm && endMs > warmMs
     const [rated, ratedMs] = isRated
       ? [delivered - warm, endMs - warmMs]
@@ -117,9 +126,8 @@ export class DemoRun {
   }
 
   /**
-   * Kills a process while all broadcast a steady stream, and starts it again.
-   *
-   * @param first how many messages each has broadcast before
+   * Kills and restarts a process while all processes broadcast at a steady rate.
+   * @param first how many messages each process has already broadcast
    */
   async restartOne(first: number): Promise<RestartResult> {
     const pid = victimOf(this.#peers)
@@ -169,7 +177,7 @@ export class DemoRun {
     })
   }
 
-  /** Kills a process without a warning, and starts another one with the same pid. */
+  /** Kills a process with SIGKILL, and starts a new one with the same node pid. */
   async #replace(pid: number): Promise<void> {
     const worker = this.#workers.get(pid)
     if (worker === undefined) return
@@ -224,7 +232,7 @@ export class DemoRun {
     this.#changed.next()
   }
 
-  /** Returns the ranges that count now, with numbers from 0. */
+  /** Drops the killed process's ranges, and renumbers the rest from 0 for the current phase. */
   #counted(ranges: readonly SequenceRange[]): readonly SequenceRange[] {
     return ranges
       .filter(([sender]) => sender !== this.#victim)
@@ -239,12 +247,12 @@ export class DemoRun {
     }
   }
 
-  /** Adds up what some nodes say of their envelopes. */
+  /** Sums one envelope counter over some nodes. */
   #total(key: keyof SentEnvelopes, pids: Iterable<number> = this.#workers.keys()): number {
     return [...pids].reduce((sum, pid) => sum + (this.#workers.get(pid)?.envelopes[key] ?? 0), 0)
   }
 
-  /** Whether nodes know what became of all that they have broadcast. */
+  /** Returns whether the nodes have sent all their broadcasts, and none is still in flight. */
   #isSettled(messages: number, pids: Iterable<number> = this.#workers.keys()): boolean {
     const all = [...pids]
     const expected = all.length * (this.#peers - 1) * messages
@@ -260,7 +268,7 @@ export class DemoRun {
     throw new CommandError(`no progress for ${STALL_MS / 1000} s: ${waiting().join(', ')}`)
   }
 
-  /** Waits until something is true. @returns false where nothing has changed for 30 s */
+  /** Waits until something is true. @returns false if nothing has changed for 30 s */
   async #until(isTrue: () => boolean): Promise<boolean> {
     const changed = this.#changed.pipe(startWith(undefined))
     const happened = changed.pipe(
@@ -277,7 +285,7 @@ export class DemoRun {
   }
 }
 
-/** Returns the process that is killed: one in the middle. */
+/** Returns the pid to kill, which is in the middle of the range. */
 export function victimOf(peers: number): number {
   return Math.ceil((peers + 1) / 2)
 }

@@ -33,7 +33,7 @@ const Order = defineRequest({ name: 'order', request: isObject, reply: isObject 
 const Prices = defineStream({ name: 'prices', request: isObject, value: isObject })
 
 process.once('disconnect', () => process.exit(1))
-// A terminal sends ^C to every process of the demo. The parent decides how this one ends.
+// Ignore SIGINT: a terminal sends ^C to every process of the demo, and the parent stops this one.
 process.on('SIGINT', () => undefined)
 
 const [config = '', pid = ''] = process.argv.slice(2)
@@ -46,7 +46,7 @@ const store = group.members.includes(node.pid)
 
 const pick = <T>(values: readonly T[]): T => values[Math.floor(Math.random() * values.length)] as T
 const upTo = (max: number): number => Math.ceil(Math.random() * max)
-/** Customers come at random, and in waves. */
+/** Emits simulated customers at random intervals, in waves. */
 const customers = defer(() => timer(upTo(900 + 500 * Math.sin(Date.now() / 5_000)))).pipe(repeat())
 const order = (): Observable<unknown> =>
   request(node, pick(peers), Order, { item: pick(ITEMS), count: upTo(5) }, { timeoutMs: 3_000 })

@@ -15,7 +15,7 @@ import { firstValueFrom } from 'rxjs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const REPORT_MS = 50
-/** Between two broadcasts of a steady stream. */
+/** The pause between sends at a steady rate. */
 const PACE_MS = 10
 
 /** Broadcasting pauses while this many envelopes are queued for one peer. */
@@ -24,7 +24,7 @@ const QUEUED_MAX = 2_000
 const [config = '', pid = ''] = process.argv.slice(2)
 
 process.once('disconnect', () => process.exit(1))
-// A terminal sends ^C to every process of the demo. The parent decides how this one ends.
+// Ignore SIGINT: a terminal sends ^C to every process of the demo, and the parent stops this one.
 process.on('SIGINT', () => undefined)
 
 try {
@@ -42,7 +42,7 @@ async function runWorker(node: ClusterNode): Promise<void> {
   send({ type: 'ready' })
 }
 
-/** Reports what the inbox emits, and what becomes of the envelopes that the node has sent. */
+/** Reports to the parent what the inbox emits, and the outcomes of sent envelopes. */
 function reportChanges(node: ClusterNode): void {
   let ranges: [sender: number, first: number, last: number][] = []
   let atMs = 0
@@ -63,7 +63,7 @@ function reportChanges(node: ClusterNode): void {
     const { sent, delivered, inFlight } = node.stats()
     const envelopes: SentEnvelopes = { sent, delivered, inFlight, unknown, notDelivered }
     const text = JSON.stringify(envelopes)
-    // No report without progress: the parent detects a stall by silence.
+    // Send no report without progress, because the parent detects a stall by silence.
     if (ranges.length === 0 && text === reported) return
     reported = text
     const received: readonly SequenceRange[] = ranges

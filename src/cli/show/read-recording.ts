@@ -1,4 +1,4 @@
-/** Reads a recording from a file or a pipe, and refuses any other file by its beginning. */
+/** Reads a recording from a file or a pipe. Rejects a large file early if its header is wrong. */
 import { createReadStream, statSync } from 'node:fs'
 import { type DecodedText, decodeUtf8 } from '../../common/base/decode-utf8.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
@@ -8,7 +8,7 @@ import { parseHeader, parseRecording } from '../../node/recording/recording-text
 import type { Recording } from '../../node/recording/recording.ts'
 import { readLines } from '../../raft/backup/read-lines.ts'
 
-/** How much is read before the first line is judged: enough for a header with 100,000 peers. */
+/** The bytes to read before checking the first line: enough for a header with 100,000 peers. */
 const START_BYTES = 16 * 1024 * 1024
 
 /** @throws ClusterError `RECORDING_INVALID` */
@@ -19,7 +19,7 @@ export async function readRecording(path: string): Promise<Recording> {
     const endsStart = size <= START_BYTES && size + chunk.length > START_BYTES
     chunks.push(chunk)
     size += chunk.length
-    // A pipe is read to its end, because its writer would fail with EPIPE.
+    // Check early only for a file. Abandoning a pipe would make its writer fail with EPIPE.
     if (endsStart && statSync(path, { throwIfNoEntry: false })?.isFile())
       await checkStart(path, Buffer.concat(chunks))
   }
@@ -38,7 +38,7 @@ async function* readChunks(path: string): AsyncGenerator<Buffer> {
 
 async function checkStart(path: string, start: Buffer): Promise<void> {
   const { value: line } = await readLines([start], START_BYTES).next()
-  // The format sets no limit to a header, so one that names the format is read to its end.
+  // Headers have no size limit, so keep reading if an unfinished line names the recording format.
   const mayBeLongHeader = line?.text === undefined && start.includes(`"${RECORDING_FORMAT}"`)
   if (line !== undefined && !mayBeLongHeader) parseText(path, line, parseHeader)
 }

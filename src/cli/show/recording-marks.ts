@@ -7,18 +7,18 @@ import { applyToLinks } from '../../node/recording/link-states.ts'
 import { createHash } from 'node:crypto'
 import { contentText } from '../../common/codec/json-envelope.ts'
 
-/** A longer message is truncated; a digest keeps different messages apart. */
+/** Longer messages are truncated, with a digest appended to keep them distinguishable. */
 const TEXT_LENGTH_MAX = 2_000
 const DIGEST_LENGTH = 8
 
 /** The part of a recording that is drawn. */
 export interface RecordingTimeline {
   readonly marks: readonly TimelineMark[]
-  /** The lane of the node, then those of its peers by pid. */
+  /** The lane names: the node first, then its peers by pid. */
   readonly lanes: readonly string[]
   /** The first millisecond that is drawn. */
   readonly firstMs: number
-  /** Number of milliseconds with an event in the whole recording. */
+  /** The number of milliseconds in the whole recording that contain an event. */
   readonly activeMsCount: number
 }
 
@@ -48,7 +48,9 @@ function peerLaneName(pid: Pid): string {
   return `peer ${pid}`
 }
 
-/** One message to several peers in one millisecond is one mark. */
+/**
+ * Converts events to marks. A message sent to several peers within one millisecond gets one mark.
+ */
 function timelineMarks(recording: Recording): readonly TimelineMark[] {
   const nodeLane = nodeLaneName(recording)
   const incarnations = new Map<Pid, string>()
@@ -88,7 +90,7 @@ function timelineMarks(recording: Recording): readonly TimelineMark[] {
       const { peer, state, reason } = event
       if (reason !== undefined) marks.push({ atMs, lane: peerLaneName(peer), meaning: reason })
       const previous = applyToLinks(linkStates, event)
-      // A link that was never up does not go down: it only says why it is not up.
+      // Draw no "down" mark for a link that was never up. Its reason is already shown.
       const wasUp = previous === 'up' || previous === 'unresponsive'
       if (previous === state || state === 'idle' || (state === 'down' && !wasUp)) continue
     }

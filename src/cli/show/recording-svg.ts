@@ -10,7 +10,7 @@ import { renderSvg } from '../../testing/marbles/svg/render-svg.ts'
 import { escapeText } from '../../common/base/escape-text.ts'
 
 const LETTERS = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ']
-/** A longer meaning is truncated. */
+/** Longer legend texts are truncated. */
 const TEXT_LENGTH_MAX = 200
 /** Width of the text description of the picture. */
 const COLUMNS = 100
@@ -66,7 +66,7 @@ export function renderRecordingSvg(recording: Recording, last: number): string {
   )
 }
 
-/** Returns the meaning of a mark's letter; undefined for the start and the end of a lane. */
+/** Returns a mark's legend text, or undefined for the node's start and close. */
 function markMeaning({ meaning, sign }: TimelineMark): string | undefined {
   return sign === undefined ? meaning : SIGN_MEANINGS[sign === '^' && meaning !== 'up' ? '' : sign]
 }

@@ -9,7 +9,7 @@ import { escapeText } from '../../common/base/escape-text.ts'
 export interface RecordingLayout {
   /** Maximum number of characters per line. */
   readonly columns: number
-  /** Only the last `last` milliseconds that have an event. */
+  /** How many of the latest milliseconds that contain an event are drawn. */
   readonly last: number
 }
 

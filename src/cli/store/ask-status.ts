@@ -1,4 +1,4 @@
-/** The request by which commands find and describe the members of a store. */
+/** The status request with which commands find and describe a store's members. */
 import type { Observable } from 'rxjs'
 import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'

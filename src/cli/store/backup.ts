@@ -15,7 +15,7 @@ const CLEAR = '\u001B[2K'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
-/** Saves the keys of one revision, except leased and expiring ones. */
+/** Saves the keys at one revision, except leased and expiring keys. */
 export function backup(
   config: string,
   file: string,
@@ -34,7 +34,7 @@ export function backup(
   })
 }
 
-/** Words how many keys a backup or a recovery lacks. */
+/** Describes how many keys a backup or a recovery has omitted. */
 export function leftOutText(leasedKeys: number): string {
   return `${formatCount(leasedKeys, 'leased or expiring key')} left out`
 }
@@ -55,12 +55,12 @@ export function restore(
   })
 }
 
-/** Returns the function that prints a command's report, which must stay out of the backup. */
+/** Returns the function that prints a command's report: to stderr if the backup goes to stdout. */
 export function printerBeside(backup: string): (text: string) => void {
   return isStandardOutput(backup) ? console.error : console.log
 }
 
-/** Shows progress, and lets the work clean up after ^C; returns undefined then. */
+/** Runs `work` with a progress display. On ^C, lets it clean up, and returns undefined. */
 async function supervise<T>(
   { timeout: timeoutMs }: StoreOptions,
   work: (options: BackupOptions) => Promise<T>,
@@ -95,7 +95,7 @@ async function withProgress<T>(
     const count = `${formatInteger(keys)}${total ? ` of ${formatInteger(total)}` : ''} keys`
     const bar = total ? `${renderBar(Math.min(keys, total), total)}  ` : ''
     const line = `${phase.padEnd(9)} ${bar}${count}`.slice(0, (out.columns || 80) - 1)
-    // The cursor returns to the start, so that a warning overwrites the bar.
+    // End with `\r`, so that a warning overwrites the bar.
     out.write(out.isTTY ? `${CLEAR}${line}\r` : `${phase}: ${count}\n`)
   }
   try {

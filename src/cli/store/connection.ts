@@ -12,14 +12,14 @@ import { integerParser } from '../numbers.ts'
 
 const TIMEOUT_MS = 10_000
 
-/** The options that every command of a store has. */
+/** The options shared by all `store` commands. */
 export interface StoreOptions extends ClientOptions {
   readonly group: string
   readonly timeout: number
   readonly json?: boolean
 }
 
-/** Adds the options to a command. */
+/** Adds the shared `store` options to a command. */
 export function withStoreOptions(command: Command): Command {
   const pid = 'pid to connect as (default: an unused pid that the config marks "occasional")'
   return command
@@ -43,14 +43,13 @@ export interface StoreConnection {
   readonly store: Store
   readonly members: readonly Pid[]
   /**
-   * Returns the first value; rejects with `NO_ANSWER` where none comes in time.
-   *
-   * @param note is added to that error
+   * Returns the first value, or rejects with `NO_ANSWER` after the timeout.
+   * @param note is appended to that error's message
    */
   first<T>(source: Observable<T>, note?: string): Promise<T>
 }
 
-/** Opens a node for the time of `work`. */
+/** Opens a node, runs `work`, and closes the node. */
 export async function useNode(
   config: string,
   options: ClientOptions,
@@ -64,7 +63,7 @@ export async function useNode(
   }
 }
 
-/** Connects to the store for the time of `work`. */
+/** Connects to the store, runs `work`, and disconnects. */
 export function useStore(
   config: string,
   options: StoreOptions & { readonly local?: boolean },

@@ -1,4 +1,4 @@
-/** Judges which changes of a group's members are safe. */
+/** Decides whether a membership change of a Raft group is safe. */
 import {
   type Survey,
   foreignNodes,
@@ -19,11 +19,14 @@ import { formatCount } from '../numbers.ts'
 /** Why a change must not begin. */
 export interface Objection {
   readonly reason: string
-  /** Whether the objection may go away by itself within moments. */
+  /** Whether the objection may resolve by itself shortly. */
   readonly mayPass?: boolean
 }
 
-/** Returns undefined if the group would keep a working majority throughout the change. */
+/**
+ * Returns why a change is unsafe, or undefined if the group would keep a working majority
+ * throughout.
+ */
 export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Objection | undefined {
   const { group, voters, learners, nodes } = survey
   const outage = outageOf(survey)
@@ -68,7 +71,7 @@ export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Obj
     }
   }
   if (action === 'remove') return undefined
-  // The group drops a replacement that does not answer.
+  // Require a running replica, because the group drops a replacement that does not answer.
   if (!isRunning) return { reason: `${notRunning}: start it with an empty folder`, mayPass: true }
   if (target.state === 'excluded' || learners.includes(pid)) return undefined
   const reason =

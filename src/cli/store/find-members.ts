@@ -1,4 +1,4 @@
-/** A config does not say which of its nodes have a replica of a store. */
+/** Finds the nodes that have a replica of a store, which a config does not record. */
 import { CommandError } from '../errors.ts'
 import { askReports } from '../../raft/replication/admin/admin-requests.ts'
 import { ANSWER_MS } from '../../raft/store/client/shared/store-requests.ts'
@@ -9,10 +9,10 @@ import { regularPids } from '../../common/model/peer.ts'
 import { askStatus } from './ask-status.ts'
 
 /**
- * Asks all nodes at once: in turn, each one without a replica would cost a timeout. If none
- * answers, all are returned, since their replicas may still be starting.
- *
- * @param isLocal without a leader, returns only the members whose state is the newest
+ * Asks all nodes in parallel, since each one without a replica costs a timeout. If none answers, it
+ * returns them all, since their replicas may still be starting.
+ * @param isLocal if true and there is no leader, only the members with the newest state are
+ *   returned
  */
 export async function findMembers(
   node: ClusterNode,
@@ -41,7 +41,10 @@ export async function findMembers(
   return found.size === 0 ? peers : peers.filter((pid) => found.has(pid))
 }
 
-/** A group of `openReplica` never answers the requests of a store. */
+/**
+ * Throws if the group runs a custom state machine (`openReplica`), which never answers store
+ * requests.
+ */
 async function refuseOtherMachine(
   node: ClusterNode,
   peers: readonly Pid[],

@@ -12,7 +12,7 @@ import { leftOutText, printerBeside } from './backup.ts'
 type Row = readonly [name: string, value: string]
 type Output = { readonly json?: boolean }
 
-/** Creates the commands. */
+/** Creates the `inspect` and `recover` commands. */
 export function folderCommands(): readonly Command[] {
   const sub = (name: string, description: string): Command =>
     new Command(name)

@@ -72,7 +72,8 @@ async function changeMember(
   const voters = await firstValueFrom(changed).catch((error: unknown) => {
     if (!isClusterError(error, 'REMOTE_ERROR')) throw error
     const { code, message } = error.cause as ClusterError
-    // The replica has answered this command, so it is the members that do not reach it.
+    // The new replica answered this command, so a failed `add` means that the members cannot reach
+    // it.
     const isUnreached = action === 'add' && code === 'CHANGE_FAILED'
     const advice =
       `This command can reach node ${pid}, so check that the members can too: each must have ` +
@@ -94,7 +95,10 @@ function changeOf(node: ClusterNode, action: MemberAction, pid: Pid): MemberChan
   throw new CommandError(`nothing was changed: node ${pid} ${problem}`)
 }
 
-/** Chooses the member to ask, preferably the leader. @throws CommandError if all are too old */
+/**
+ * Chooses the member to ask, preferably the leader. @throws CommandError if all run a release that
+ * is too old
+ */
 export function contactOf(survey: Survey, except?: Pid): Pid {
   const working = workingOf(survey, survey.voters)
   const able = survey.nodes.filter(

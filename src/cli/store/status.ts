@@ -14,7 +14,10 @@ import { diagnoseTallies } from '../../problems/rules/tallies.ts'
 import { EXIT } from '../exit-codes.ts'
 import { paint } from '../colors.ts'
 
-/** `lag`: entries that the leader has committed and this replica has not applied. */
+/**
+ * A table row. `lag` counts the entries that the leader has committed and this replica has not
+ * applied.
+ */
 type Row = Surveyed & { readonly isMember: boolean; readonly lag: number | undefined }
 
 const COLUMNS: readonly Column<Row>[] = [
@@ -29,7 +32,7 @@ const COLUMNS: readonly Column<Row>[] = [
   ['>leases', ({ store }) => store?.leases],
 ]
 
-/** Sets exit code 1 unless the group is healthy. */
+/** Prints the group's status, and sets exit code 1 unless it is healthy. */
 export function status(
   config: string,
   options: StoreOptions & { readonly wait?: boolean },
@@ -91,7 +94,7 @@ function versionText({ version, supportedVersion = 0 }: Row): string | number | 
   return isNewer ? `${version} (supports ${supportedVersion})` : version
 }
 
-/** Repeats the options of this call, so that the advice can be run as it is printed. */
+/** Builds suggested commands with this invocation's options, so that they can be run as printed. */
 function commandsFor(
   config: string,
   { group, as, key, secret, insecure }: StoreOptions,

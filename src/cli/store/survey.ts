@@ -1,4 +1,4 @@
-/** Asks every node for its replica of a group. */
+/** Surveys a Raft group by asking every node for its replica's report. */
 import {
   NEVER,
   type Observable,
@@ -25,7 +25,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 export type { Survey, Surveyed }
 
-/** Nodes without replicas never reply. They get this long once all members have. */
+/**
+ * How long to wait for other nodes once all members have replied. Nodes without replicas never
+ * reply.
+ */
 const GRACE_MS = 500
 const ANSWER_MS_MAX = 5_000
 const POLL_MS = 250
@@ -95,7 +98,8 @@ function askNode(
       return { pid, state: 'no-replica', ...reports.find((one) => one.group === group) }
     }),
   )
-  // Replies keep their order, so this one wins only where the first request is unknown.
+  // A fallback for older releases. Replies keep their order, so it wins only if the node does not
+  // know `askReports`.
   const older = askStatus(node, pid, group, timeoutMs).pipe(map(({ msg }) => fromStatus(pid, msg)))
   const down = node.links.pipe(
     filter((links) => links.get(pid)?.state === 'down'),

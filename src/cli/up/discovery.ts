@@ -1,4 +1,4 @@
-/** The options of `up` by which a node finds its pid and its peers. */
+/** The `up` options that determine a node's pid and how it finds its peers. */
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Observable, Subscription } from 'rxjs'
 import type { Admit } from '../../common/model/admission.ts'
@@ -17,7 +17,7 @@ import { ordinalPid } from '../../discovery/ordinal-pid.ts'
 import { seeds } from '../../discovery/seeds.ts'
 import { union } from '../../discovery/union.ts'
 
-/** Help of the options, with examples. */
+/** The help text for the discovery options. */
 export const DISCOVERY_HELP = `
 With discovery, the config is optional and does not need to list peers:
   --discover dns:orders.internal:7000    every address the name resolves to; use --pid ipv4
@@ -27,16 +27,16 @@ With discovery, the config is optional and does not need to list peers:
                                          the SRV records of a StatefulSet; use --pid ordinal
 DNS names must be fully qualified, because the system's search domains are not applied.`
 
-/** Creates a source for a node. */
+/** Creates a peer source for a node. */
 type CreateSource = (node: ClusterNode) => Observable<Peers>
 
-/** What `--discover` means. */
+/** A parsed `--discover` value. */
 interface Discovery {
   readonly isSeed: boolean
   readonly createSource: CreateSource
 }
 
-/** The options that a command line gives. */
+/** The discovery options from the command line. */
 export interface DiscoveryOptions {
   readonly pid?: Pid
   readonly cluster?: string
@@ -59,7 +59,10 @@ export function addDiscoveryOptions(command: Command): Command {
     .option('--cluster <name>', 'cluster name, if there is no config (default: "default")')
 }
 
-/** Returns the config of the node, and its pid. @throws UsageError where they are not clear */
+/**
+ * Returns the config of the node, and its pid. @throws UsageError if they are missing or
+ * conflicting
+ */
 export function nodeOf(
   config: string | undefined,
   pidArgument: Pid | undefined,
@@ -83,10 +86,11 @@ export function nodeOf(
   )
 }
 
-/** @throws UsageError where a node with a key of its own would ask seeds, whose keys it lacks */
+/** @throws UsageError if a node with its own key would use seeds, whose public keys it lacks */
 export function checkSecrets(options: DiscoveryOptions, environment = process.env): void {
   if (!isFoundBySeeds(options) || options.secret !== undefined) return
-  // As for `createNode`: variables count where no option names a secret, and empty ones never.
+  // As in `createNode`, use environment variables only if no option gives a secret, and ignore
+  // empty ones.
   const { key = environment['RX_CLUSTER_KEY_FILE'] ?? '' } = options
   const secret = options.key === undefined ? (environment['RX_CLUSTER_SECRET_FILE'] ?? '') : ''
   if (key === '' || secret !== '') return
@@ -97,18 +101,18 @@ export function checkSecrets(options: DiscoveryOptions, environment = process.en
   )
 }
 
-/** Returns whether others ask this node for the members. */
+/** Returns whether seed discovery is used, so that other nodes may ask this one for the members. */
 export function isFoundBySeeds({ discover = [] }: DiscoveryOptions): boolean {
   return discover.some(({ isSeed }) => isSeed)
 }
 
 /**
- * Adds every process that holds the secret of the cluster. Any process can make a key of its own:
- * the config has to list that one.
+ * Admits every process that has the cluster secret. Refuses one with its own key, since anyone can
+ * create a key.
  */
 export const admitHolders: Admit = ({ publicKey }) => (publicKey === undefined ? 'add' : 'refuse')
 
-/** Lets the peers of a node follow the sources, besides those that the config names. */
+/** Feeds `node.peers` from the discovery sources, in addition to the peers in the config. */
 export function followSources(
   node: ClusterNode,
   config: string | undefined,

@@ -12,16 +12,16 @@ import type { NodeEvent } from '../../common/model/node-event.ts'
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { parseExactJson } from '../parse-json.ts'
 
-/** What one line of input means. */
+/** One parsed line of input. */
 export type ParsedLine =
   | { readonly type: 'envelope'; readonly envelope: OutgoingEnvelope }
   | { readonly type: 'empty' }
   | { readonly type: 'invalid'; readonly problem: string }
 
-/** Parses the lines of stdin, and formats those of stdout. */
+/** Parses stdin lines, and formats stdout lines. */
 export interface LineFormat {
   parse(line: string): ParsedLine
-  /** @param stay whether the node runs on when the input ends */
+  /** @param stay whether the node keeps running after the input ends */
   ready(pid: number, endpoint: string, stay: boolean): string
   metrics(url: string): string
   envelope(envelope: Envelope): string
@@ -29,13 +29,13 @@ export interface LineFormat {
   event(event: NodeEvent): string | undefined
   dead(deadLetter: DeadLetter): string
   invalid(problem: string, line?: number): string
-  /** Returns why the node closes at the end of its input; undefined where it is not printed. */
+  /** Returns the notice for the end of the input, or undefined if none is printed. */
   inputEnded(): string | undefined
   /** Formats what the node waits for before it closes. */
   closing(waiting: readonly WaitingFor[]): string
 }
 
-/** Envelopes that a peer has not taken yet. */
+/** The number of envelopes that a peer has not yet accepted. */
 export interface WaitingFor {
   readonly pid: number
   readonly envelopes: number
@@ -89,7 +89,7 @@ export const PLAIN: LineFormat = {
   dead: ({ envelope, reason, outcome, detail }) => {
     const outcomeText = outcome === 'unknown' ? 'may not have been delivered' : 'was not delivered'
     const why = escapeText(detail ?? reason)
-    // An invalid envelope may have anything as its error.
+    // An invalid envelope's `error` can be any value.
     const { msg, error } = envelope
     const text = isReplyError(error) ? `error ${errorText(error)}` : messageText(msg)
     return `! a message to node ${envelope.pid} ${outcomeText} (${why}): ${text}`

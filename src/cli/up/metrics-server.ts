@@ -12,13 +12,13 @@ import { once } from 'node:events'
 /** Where the server listens. */
 export interface MetricsAddress {
   readonly host: string
-  /** 0 lets the system choose. */
+  /** 0 for any free port. */
   readonly port: number
 }
 
-/** A server that listens. */
+/** A listening server. */
 export interface MetricsServer {
-  /** The address of the metrics, with the port that the system has chosen. */
+  /** The metrics URL, with the port that was actually bound. */
   readonly url: string
   close(): void
 }
@@ -37,7 +37,7 @@ export function parseMetricsAddress(text: string): MetricsAddress {
 }
 
 /**
- * Starts the server. Closes the node where it cannot listen.
+ * Starts the server. Closes the node if the server cannot listen.
  *
  * @throws ClusterError `ADDRESS_IN_USE` or `BIND_FAILED`
  */
@@ -64,7 +64,7 @@ export async function serveMetrics(
 }
 
 function answer(node: ClusterNode, request: IncomingMessage, response: ServerResponse): void {
-  // Not `new URL`, which throws for some requests.
+  // Avoid `new URL`, which throws for some requests.
   const [path, query] = (request.url ?? '').split('?')
   const reply = (status: number, type: string, text: string): void => {
     response.writeHead(status, { 'content-type': type, 'cache-control': 'no-store' }).end(text)
@@ -87,7 +87,9 @@ function answer(node: ClusterNode, request: IncomingMessage, response: ServerRes
   }
 }
 
-/** Prometheus sends its `params` with a value: `?peers=` or `?peers=true`. */
+/**
+ * Returns whether the query enables per-peer metrics. Prometheus sends `?peers=` or `?peers=true`.
+ */
 function asksForPeers(query: string | undefined): boolean {
   const value = new URLSearchParams(query).get('peers')
   return value !== null && value !== 'false' && value !== '0'
