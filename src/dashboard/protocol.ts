@@ -10,7 +10,10 @@ import type { NodeStatus } from '../status/node-status.ts'
 /** How often a node samples its envelopes. */
 export const SAMPLE_MS = 250
 
-/** A sampled envelope, or a call's error inside one. `headers`, `body` and `error` are payloads. */
+/**
+ * A sampled envelope, or a call's error inside one. `headers`, `body` and `error` need the
+ * `payloads` option.
+ */
 export interface EnvelopeSample {
   readonly type: 'sent' | 'received' | 'dead'
   /** The sample's age when it was reported. A timestamp would depend on the machine's clock. */
@@ -20,7 +23,7 @@ export interface EnvelopeSample {
   readonly msgId: number
   readonly re?: number | undefined
   readonly isError?: boolean
-  /** For the error of a call: its name and error code. `msgId` is then the id of the call. */
+  /** For a failed call, its name and error code. `msgId` is then the call's id. */
   readonly call?: string
   readonly error?: string | undefined
   readonly reason?: DeadReason
@@ -47,7 +50,7 @@ export const ENVELOPES = defineStream({
     isObject(value) && typeof value['ageMs'] === 'number',
 })
 
-/** The text of a recording, in parts. */
+/** Streams the text of a recording in chunks. */
 export const RECORDING = defineStream({
   name: 'rx-cluster/dashboard recording',
   request: isNull,

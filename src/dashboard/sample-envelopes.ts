@@ -12,11 +12,13 @@ import { shorten } from '../status/preview.ts'
 import { type EnvelopeSample, SAMPLE_MS } from './protocol.ts'
 import type { WatchedNode } from './watched-node.ts'
 
-/** In each period, a tap looks at this many envelopes, and keeps the first few of each peer. */
+/**
+ * Maximum number of envelopes that a sampler inspects per period. It keeps the first few per peer.
+ */
 const LOOKS_MAX = 256
 const PER_PEER_MAX = 2
 const BYTES_PER_PERIOD = 256 * 1024
-/** After a very large message, a tap rests for up to this many periods. */
+/** Maximum number of periods that a sampler pauses after a very large message. */
 const REST_MAX = 8
 const FAILURES_MAX = 4
 const TEXT_MAX = 1_000
@@ -24,7 +26,9 @@ const BODY_BYTES_MAX = 16 * 1024
 
 type Fields = Omit<EnvelopeSample, 'ageMs' | 'channel'>
 
-/** Taps a node while it is subscribed to. A node has room for one subscription: share it. */
+/**
+ * Samples a node's envelopes while subscribed. A node supports only one subscription, so share it.
+ */
 export function sampleEnvelopes(watched: WatchedNode): Observable<EnvelopeSample> {
   const envelopes = defer(() => {
     const samplers = new Map<TapPoint, Sampler>()
@@ -42,7 +46,10 @@ export function sampleEnvelopes(watched: WatchedNode): Observable<EnvelopeSample
   return merge(envelopes, sampleFailures(watched))
 }
 
-/** The error of a stream or of a call to `oneOf` travels in a packet that looks like any other. */
+/**
+ * Samples the errors of streams and `oneOf` calls, which cannot be recognized in their binary
+ * packets.
+ */
 function sampleFailures({
   flow,
   environment,
@@ -61,13 +68,16 @@ function sampleFailures({
   )
 }
 
-/** Removes itself from its tap point once the budget of a period is spent. */
+/** Samples one channel. It detaches itself once the period's budget is spent. */
 class Sampler implements Probe {
   readonly #watched: WatchedNode
   readonly #point: TapPoint
   readonly #samples: (readonly [atMs: number, fields: Fields])[] = []
   readonly #kept = new Map<Pid, number>()
-  /** Dead letters and error replies, which other envelopes must not crowd out. */
+  /**
+   * A separate per-peer count for dead letters and error replies, so that other envelopes cannot
+   * crowd them out.
+   */
   readonly #keptFailed = new Map<Pid, number>()
   #looks = 0
   #bytes = 0
@@ -117,7 +127,7 @@ class Sampler implements Probe {
     this.#samples.push([this.#watched.environment.monotonicMs(), fields])
   }
 
-  /** The message stays encoded: the dashboard's process pays for decoding it. */
+  /** Copies the payload still encoded, so that the dashboard's process pays for decoding it. */
   #payload(headers: EnvelopeHeaders | undefined, read: () => Uint8Array): Partial<Fields> {
     const { allowsPayloads, services } = this.#watched
     if (!allowsPayloads) return {}

@@ -41,7 +41,7 @@ export interface DashboardOptions {
 
 const DASHBOARDS_MAX = 8
 const PART_BYTES = 64 * 1024
-/** A dashboard that falls behind misses values. */
+/** Buffering for live streams. A dashboard that falls behind misses the oldest values. */
 const LIVE: Buffering = { bufSize: 1_000, bufBytes: 2 ** 20, overflow: 'drop-oldest' }
 
 /**
@@ -80,7 +80,7 @@ export function serveDashboard(
   return marked('serveDashboard', served)
 }
 
-/** Serves an unlisted stream, and counts its subscribers as watchers. */
+/** Serves an unlisted stream, and registers its subscribers in `watchers` as dashboards. */
 function provide(
   { flow, services: { watchers, warn } }: WatchedNode,
   { name }: StreamDefinition,
@@ -116,7 +116,8 @@ function* recordingParts({ node, services, allowsPayloads }: WatchedNode): Itera
         'run "rx-cluster up" with --dashboard-payloads'
     throw new ClusterError('NOT_SERVED', `node ${node.pid} ${problem}`)
   }
-  // A dashboard's first packets arrive before the recorder knows it as one.
+  // Remove a dashboard's first packets, which were recorded before it was recognized as a
+  // dashboard.
   const events = recording.events.filter((event) => !isFlowWith(services.watchers, event))
   const bytes = Buffer.from(renderRecording({ ...recording, events }))
   const size = Math.min(PART_BYTES, services.limits.maxMessageBytes >> 1)

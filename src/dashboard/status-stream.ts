@@ -45,7 +45,10 @@ const SERVICES_MAX = 200
 const PROBE_MS = 50
 const TEXT_MAX = 1_000
 const LOCKS_TIMEOUT_MS = 5_000
-/** Listing locks takes time in proportion to the leases, so a large store is asked less often. */
+/**
+ * Pause between lock listings, per lease. Listing takes longer with more leases, so large stores
+ * are polled less often.
+ */
 const PAUSE_MS_PER_LEASE = 0.2
 
 /** Emits the status of a node every second. */
@@ -90,7 +93,7 @@ export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
       return status
     }
     const collect = merge(
-      // Unsubscribes during a flood: a subscriber makes the node decode every dead letter.
+      // Unsubscribe during a flood, because a subscriber makes the node decode every dead letter.
       node.deadLetters.pipe(
         take(DEAD_LETTERS_MAX),
         repeat({ delay: () => timer(STATUS_MS, scheduler) }),
@@ -119,7 +122,10 @@ function processOf({ name }: WatchedNode, delayMs: number): ProcessStatus {
   }
 }
 
-/** A service of NestJS is one stream, and is listed as its patterns. */
+/**
+ * Lists the node's services. A NestJS service is a single stream, so its patterns are listed
+ * instead.
+ */
 function servicesOf({ flow }: WatchedNode): NodeStatus['services'] {
   return flow.providers.services.flatMap(({ id, meter, slots }): NodeStatus['services'] => {
     if (meter !== undefined) return [[id.wire, slots.running]]
@@ -131,7 +137,7 @@ function servicesOf({ flow }: WatchedNode): NodeStatus['services'] {
   })
 }
 
-/** Emits the locks of each store; undefined unless this node leads it with a majority. */
+/** Emits each store's locks, or undefined unless this node is its leader and has a quorum. */
 function leadersLocks({
   node,
   environment: { scheduler },
@@ -144,7 +150,7 @@ function leadersLocks({
     const list = replica.store.locks(undefined).pipe(
       timeout({ first: LOCKS_TIMEOUT_MS, scheduler }),
       map(listOf),
-      // The state of the replica says why it cannot read.
+      // Ignore the error: the replica's state already shows why it cannot read.
       catchError(() => of(undefined)),
     )
     return merge(list, pause.pipe(ignoreElements()))

@@ -1,4 +1,4 @@
-/** The topics and the jobs of all nodes. */
+/** The panels for topics and jobs. */
 import type { VNode } from 'preact'
 import type { TallyType } from '../../common/ports/facilities/tallies.ts'
 import { jobRuns } from '../../problems/evidence.ts'
@@ -12,7 +12,7 @@ interface Props {
   readonly nodes: readonly NodeView[]
 }
 
-/** The totals of each node, by type and name. */
+/** The counter totals, keyed by counter type and name, and then by pid. */
 type Totals = Map<string, Map<number, number>>
 
 const NOTE = 'Since the start of each node'
@@ -43,7 +43,10 @@ export function Topics({ nodes }: Props): VNode {
   )
 }
 
-/** Releases before 0.15.0 lack this tally, and their drops must not show as 0. */
+/**
+ * Returns a topic's dropped messages. Returns null rather than 0 if a listener predates 0.15.0,
+ * which added the counter.
+ */
 function droppedOf(totals: Totals, name: string): number | null {
   const listeners = [...(totals.get(`heard ${name}`)?.keys() ?? [])]
   const isKnown = listeners.every((pid) => totals.get(`missed ${name}`)?.has(pid))

@@ -1,4 +1,4 @@
-/** Lines over time. */
+/** A line chart over time. */
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import Plot from 'uplot'
@@ -18,7 +18,7 @@ interface ChartProps {
   readonly title: string
   readonly times: readonly number[]
   readonly series: readonly Series[]
-  /** Whether the caption names only the highest line, instead of all. */
+  /** Whether the caption shows only the highest series, instead of all. */
   readonly showsHighest?: boolean
   readonly format?: (value: number | null | undefined) => string
 }
@@ -67,7 +67,7 @@ function optionsOf(
   format: (value: number) => string,
   onHover: (index: number) => void,
 ): Plot.Options {
-  // Read at each redraw, to follow a change between light and dark.
+  // Read colours at each redraw, to follow a switch between light and dark mode.
   const colour =
     (name: string, alpha = '') =>
     (): string =>

@@ -1,9 +1,9 @@
-/** What the reader has chosen. It is kept in the address, so it survives a reload and can be shared. */
+/** UI state, kept in the URL hash so that it survives a reload and can be shared. */
 import { useEffect, useState } from 'preact/hooks'
 
 const CHANGE = 'hashchange'
 
-/** Returns a choice and its setter. The empty text is the default. */
+/** Returns a value from the URL hash, and its setter. The default is ''. */
 export function useChoice(name: string): readonly [string, (value: string) => void] {
   const read = (): string => new URLSearchParams(location.hash.slice(1)).get(name) ?? ''
   const [value, setValue] = useState(read)

@@ -15,7 +15,7 @@ import { Filter, matches } from './table.tsx'
 const REASONS_OF_A_STALL: readonly DeadReason[] = ['peer-timeout', 'peer-removed']
 
 export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
-  // New dead letters must not push away the one that is being read.
+  // Freeze the list while an entry is open, so that new dead letters do not push it away.
   const [held, setHeld] = useState<readonly DeadLetterView[] | undefined>(undefined)
   const [filter] = useChoice('letters.filter')
   const { label } = useNames()

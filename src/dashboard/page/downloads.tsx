@@ -1,4 +1,4 @@
-/** Saves a node's recording, alone or inside a test. */
+/** Buttons to download a node's recording, alone or as a replay test. */
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { NodeView } from '../server/view.ts'
@@ -25,7 +25,7 @@ export function Downloads({ node: { pid, status } }: { readonly node: NodeView }
   )
 }
 
-/** Not a plain link, which would hide why a node has refused. */
+/** Downloads with `fetch`, because a plain link would hide the node's error message. */
 async function download(path: string, name: string): Promise<void> {
   const response = await fetch(path)
   if (!response.ok) throw new Error(await response.text())

@@ -1,4 +1,7 @@
-/** The names of nodes. An instance is shown by its host, because its pid is only a hash. */
+/**
+ * Display names of nodes. A `joinCluster` instance is shown by its host, because its pid is only a
+ * hash.
+ */
 import { type VNode, createContext } from 'preact'
 import { useContext } from 'preact/hooks'
 import { labelOf, namingBy, plural, ranges, some } from '../../problems/format.ts'
@@ -7,9 +10,9 @@ export const HostNames = createContext<ReadonlyMap<number, string>>(new Map())
 
 export interface Names {
   readonly label: (pid: number) => string
-  /** Formats ascending pids for a cell of a table. */
+  /** Formats ascending pids for a table cell. */
   readonly list: (pids: readonly number[]) => string
-  /** Counts instances instead, for a narrow cell. */
+  /** Formats pids for a narrow cell. With host names, it shows only a count. */
   readonly brief: (pids: readonly number[]) => string
 }
 
@@ -19,14 +22,14 @@ export function useNames(): Names {
     label: (pid) => labelOf(pid, hosts.get(pid)),
     brief: (pids) => (hosts.size === 0 ? ranges(pids) : plural(pids.length, 'node')),
     list: (pids) =>
-      // Without the noun, the pids of one machine's instances look like a range of ports.
+      // Prefix "nodes", or the pids of one machine's instances would look like a port range.
       hosts.size === 0 && pids.length > 0
         ? namingBy()(...pids)
         : some(pids.map((pid) => hosts.get(pid) ?? `${pid}`).sort()),
   }
 }
 
-/** @param props `prefix` stands before a pid that has no host */
+/** @param props `prefix` is shown before a pid that has no host name */
 export function NodeName({ pid, prefix = '' }: Readonly<{ pid: number; prefix?: string }>): VNode {
   const host = useContext(HostNames).get(pid)
   return (

@@ -1,4 +1,6 @@
-/** Marble lanes: one per peer, with sent envelopes above the line and received ones below. */
+/**
+ * Marble diagram lanes: one per peer, with sent envelopes above the line and received ones below.
+ */
 import type { VNode } from 'preact'
 import type { Marble } from '../server/view.ts'
 import { NodeName } from './hosts.tsx'
@@ -6,12 +8,12 @@ import type { LinkStatus } from '../../status/node-status.ts'
 import { amount } from '../../problems/format.ts'
 import { hasFailed } from '../../problems/evidence.ts'
 
-/** The time that a lane shows. */
+/** The time span that a lane shows. */
 export const WINDOW_MS = 10_000
-/** Marbles of a burst are moved apart by this much, a few times at most. */
+/** The spacing between the marbles of a burst. A marble moves by at most `SHIFT_MS_MAX`. */
 const GAP_MS = 80
 const SHIFT_MS_MAX = 3 * GAP_MS
-/** Positions count from the full hour, which keeps them within the precision of CSS. */
+/** Positions are relative to the last full hour, to stay within CSS number precision. */
 const ORIGIN_MS = 3_600_000
 
 interface LaneProps {

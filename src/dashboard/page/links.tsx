@@ -1,4 +1,4 @@
-/** Who sees whom. */
+/** The link matrix, which shows how each node sees each peer. */
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
 import type { NodeView } from '../server/view.ts'
@@ -10,10 +10,10 @@ import { Panel } from './parts.tsx'
 const WIDTH_PX_MAX = 560
 const SPACING_PX = 2
 const DIGIT_PX = 8
-/** Longer pids, such as those from IPv4 addresses, are turned so that columns stay narrow. */
+/** Longer labels, such as pids from IPv4 addresses, are rotated to keep columns narrow. */
 const UPRIGHT_DIGITS_MAX = 3
 const SPACED_MAX = 20
-/** Below this size of a cell, a label would overlap the next one. */
+/** Minimum cell size for labelling every node without overlap. */
 const LABEL_PX = 10
 const NAME_LENGTH_MAX = 12
 const CUTS_MAX = 100
@@ -34,7 +34,7 @@ interface LinksProps {
 export function Links({ nodes, matrix }: LinksProps): VNode {
   const isDense = nodes.length > SPACED_MAX
   const digits = Math.max(1, ...nodes.map((node) => shortName(node).length))
-  // The panel's share of `.overview`, less the margins and the labels.
+  // The panel's share of `.overview`, minus the margins and the labels.
   const roomPx = (innerWidth < 1_000 ? 1 : 0.45) * innerWidth - 120 - digits * DIGIT_PX
   const fitPx =
     Math.floor(Math.min(roomPx, WIDTH_PX_MAX) / nodes.length) - (isDense ? 0 : SPACING_PX)
@@ -96,13 +96,13 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   )
 }
 
-/** Pods differ in the ends of their names, and machines in the part before the domain. */
+/** Shortens a host name. Drops the domain, and keeps the end, where pod names differ. */
 function shortName({ pid, host = `${pid}` }: Pick<NodeView, 'pid' | 'host'>): string {
   const name = host.replace(/\.[a-z][^:]*/i, '')
   return name.length > NAME_LENGTH_MAX ? `…${name.slice(1 - NAME_LENGTH_MAX)}` : name
 }
 
-/** A row is rendered only when it changes: 100 nodes have 10,000 cells. */
+/** One matrix row, memoized because 100 nodes have 10,000 cells. */
 function Cells({ cells }: { readonly cells: readonly Cell[] }): VNode {
   return useMemo(
     () => (

@@ -43,7 +43,7 @@ export function Messages({ node, source }: MessagesProps): VNode {
   const pauseButton = useRef<HTMLButtonElement>(null)
   const resume = (): void => {
     setPaused(undefined)
-    // The focused marble is about to scroll away.
+    // Move the focus, because the focused marble is about to scroll away.
     pauseButton.current?.focus()
   }
   const problem = node.status === undefined ? `Node ${name}: ${node.state}` : live.problem

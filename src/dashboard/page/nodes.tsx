@@ -1,4 +1,4 @@
-/** One line for each node. */
+/** The table of nodes. */
 import type { VNode } from 'preact'
 import { duration, labelOf, sum } from '../../problems/format.ts'
 import { hasFailed } from '../../problems/evidence.ts'
@@ -8,7 +8,9 @@ import { NodeName } from './hosts.tsx'
 import { Badge, Choice, Panel, Scroll } from './parts.tsx'
 import { type Column, Filter, Table, measure } from './table.tsx'
 
-/** In a longer list, problems come first so that they need no scrolling. */
+/**
+ * With more nodes than this, those with problems are listed first, to be visible without scrolling.
+ */
 const IN_ORDER_MAX = 6
 
 interface NodesProps {

@@ -23,9 +23,15 @@ const LOST =
   'The dashboard command is not responding, so this page is out of date. If you have ' +
   'restarted it, open the new address.'
 
-/** A view is due every second. Counting, unlike a clock, does not blame the feed for a frozen tab. */
+/**
+ * The page is marked as stale after this many seconds without an update. Timer ticks are counted,
+ * not time, so that a frozen tab does not trigger it.
+ */
 const SILENT_SECONDS_MAX = 5
-/** A dead tunnel never closes its connection, so only a new one can recover. */
+/**
+ * The page reconnects after this many seconds without an update, because a dead tunnel never closes
+ * its connection.
+ */
 const RECONNECT_SECONDS = 15
 
 function Page(): VNode {
@@ -37,7 +43,7 @@ function Page(): VNode {
   )
   const [isLost, setIsLost] = useState(false)
   const [attempt, setAttempt] = useState(0)
-  // An idle caller leaves the view, which must not make the panels change places again.
+  // Remember this, so that the panels do not swap places when an idle caller drops out of the view.
   const hasHadServices = useRef(false)
   useEffect(() => {
     const query = new URLSearchParams({

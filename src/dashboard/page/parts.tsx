@@ -37,7 +37,7 @@ interface ChoiceProps extends Parent {
   readonly choose: () => void
 }
 
-/** The first cell of a row that can be chosen. */
+/** The first cell of a selectable row. */
 export function Choice({ group, label, isChosen, choose, children }: ChoiceProps): VNode {
   return (
     <label>

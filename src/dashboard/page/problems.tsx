@@ -1,4 +1,4 @@
-/** What is wrong, in sentences. */
+/** The panel that lists problems. */
 import type { VNode } from 'preact'
 import { useContext } from 'preact/hooks'
 import { clock, namingBy, plural } from '../../problems/format.ts'

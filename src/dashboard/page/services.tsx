@@ -1,4 +1,4 @@
-/** The calls of each service: rate, errors and duration, in all and for each node. */
+/** The rate, errors and duration of each service's calls, in total and per node. */
 import type { VNode } from 'preact'
 import { amount, duration, percent } from '../../problems/format.ts'
 import type { ChosenService, ClusterView, ServiceView } from '../server/view.ts'

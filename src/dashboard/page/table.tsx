@@ -1,4 +1,4 @@
-/** Tables that sort and filter. */
+/** Sortable, filterable tables. */
 import type { ComponentChildren, VNode } from 'preact'
 import { amount } from '../../problems/format.ts'
 import { useChoice } from './choices.tsx'
@@ -10,9 +10,12 @@ export interface Column<Row> {
   readonly title: string
   /** Returns the value by which the column sorts. */
   readonly value: (row: Row) => Value
-  /** Default: the value. */
+  /** Renders the cell. By default, it shows `value`. */
   readonly show?: (row: Row) => ComponentChildren
-  /** A measure is aligned to the right, sorts from the highest, and is not searched. */
+  /**
+   * Whether the column is numeric: right-aligned, sorted descending first, and ignored by the
+   * filter.
+   */
   readonly isMeasure?: boolean
 }
 
@@ -34,7 +37,7 @@ interface TableProps<Row> {
   readonly rows: readonly Row[]
   readonly keyOf: (row: Row) => string | number
   readonly isChosen?: (row: Row) => boolean
-  /** Returns a text that takes the place of all but the first two cells. */
+  /** Returns a text that replaces all but the row's first two cells. */
   readonly noteOf?: (row: Row) => string | undefined
 }
 
@@ -52,7 +55,7 @@ export function Table<Row>(props: TableProps<Row>): VNode {
     ),
   )
   if (sorted) rows.sort((a, b) => compare(sorted.value(a), sorted.value(b), isDescending))
-  /** A third click restores the usual order. */
+  /** Cycles through both sort directions. A third click restores the default order. */
   const sortBy = ({ title, isMeasure }: Column<Row>): void => {
     const steps = isMeasure ? [`-${title}`, title, ''] : [title, `-${title}`, '']
     setOrder(steps[(steps.indexOf(order) + 1) % steps.length] ?? '')
@@ -126,7 +129,7 @@ export function matches(filter: string, values: readonly Value[]): boolean {
     .every((word) => text.includes(word))
 }
 
-/** Missing values come last in both directions. */
+/** Compares two cell values. Missing values come last in both directions. */
 function compare(a: Value, b: Value, isDescending: boolean): number {
   if (a === null || a === undefined || b === null || b === undefined) {
     return Number(a === null || a === undefined) - Number(b === null || b === undefined)

@@ -32,12 +32,12 @@ const POINTS_MAX = 180
 const DEAD_LETTERS_MAX = 50
 /** The window over which rates and problems are computed. */
 const RECENT_MS = 10_000
-/** A second claim of a pid is an event, and is shown for this long. */
+/** How long a duplicate pid is shown after it was reported. */
 const CLAIM_MS = 60_000
 
 /** The state that all browsers share. */
 export class ClusterWatch {
-  /** The nodes of the config. */
+  /** The pids that the client knew at the start. */
   readonly pids: readonly Pid[]
   /** Emits once a second while `run` is subscribed to. */
   readonly ticks = new Subject<void>()
@@ -52,7 +52,7 @@ export class ClusterWatch {
   >()
   readonly #services = new ServiceWatch()
   readonly #log = new ProblemLog()
-  /** The members of each group, which matter most when none of them reports. */
+  /** The members of each Raft group, remembered in case none of them reports any more. */
   readonly #groups = new Map<string, readonly Pid[]>()
   readonly #agreement: Agreement
   readonly #hosts: Hosts | undefined
@@ -65,14 +65,16 @@ export class ClusterWatch {
     this.pids = regularPids(client.peers.value).sort((a, b) => a - b)
   }
 
-  /** Watches while it is subscribed to, and emits every report. */
+  /** Watches the nodes while subscribed, and emits every report. */
   run(): Observable<NodeView> {
     const reports = hasJoined(this.#client) ? watchMembers(this.#client) : watchNodes(this.#client)
     const ticks = interval(STATUS_MS).pipe(tap(() => this.#tick()))
     return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
   }
 
-  /** @param wanted a service's key. Default: a service with a problem, or the first provided */
+  /**
+   * @param wanted a service's key. Defaults to a service with a problem, or else the first by name
+   */
   view(chosen: Pid, wanted: string | null = null): ClusterView {
     const { services } = this.#services
     const provided = services
@@ -103,7 +105,8 @@ export class ClusterWatch {
 
   #update(node: NodeView): void {
     const { pid, status } = node
-    // Releases before 0.6.0, which report no jobs, name their host only in their status.
+    // Take the host from the status for releases before 0.6.0, recognizable by their missing
+    // `jobs`.
     const peer = this.#client.peers.value.get(pid)
     if (peer !== undefined && status?.jobs === undefined)
       this.#hosts?.add(peer, status?.process?.host)
@@ -172,7 +175,7 @@ function totalOf(nodes: readonly NodeView[]): Measures | undefined {
   return { sent: total('sent'), received: total('received'), inFlight: total('inFlight'), ...times }
 }
 
-/** Returns whether a client has joined without a config. */
+/** Returns whether the client joined with `joinCluster`, rather than a config. */
 function hasJoined(client: ClusterNode): boolean {
   return servicesOf(client)?.hasChosenPid === true
 }

@@ -7,19 +7,22 @@ import type { Observable } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 
-/** Answers a request that has the token. `path` is what follows it. */
+/** Handles a request with a valid token. `path` is the rest of the URL after the token. */
 export type Route = (path: string, query: URLSearchParams, response: ServerResponse) => void
 
-/** A server that listens. */
+/** A listening server. */
 export interface HttpServer {
-  /** Includes the token. */
+  /** The server's URL, including the token. */
   readonly url: string
   close(): void
 }
 
 const CONNECTIONS_MAX = 64
 const STALLED_MS = 60_000
-/** The accepted hosts, on any port for SSH tunnels. Other names would allow DNS rebinding. */
+/**
+ * The accepted `Host` headers. Any port is allowed, for SSH tunnels. Other names would allow DNS
+ * rebinding.
+ */
 const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?$/i
 const HEADERS = {
   'content-security-policy': [
@@ -34,7 +37,7 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 }
 
-/** @param port 0 for any @throws ClusterError `ADDRESS_IN_USE` or `BIND_FAILED` */
+/** @param port 0 for any free port @throws ClusterError `ADDRESS_IN_USE` or `BIND_FAILED` */
 export async function listen(port: number, route: Route): Promise<HttpServer> {
   const token = randomBytes(16).toString('hex')
   const server = createServer((request, response) => answer(token, route, request, response))
@@ -60,7 +63,7 @@ export function sendText(response: ServerResponse, status: number, text: string)
   response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(`${text}\n`)
 }
 
-/** Sends server-sent events, and drops those that come while the browser is behind. */
+/** Sends server-sent events, and drops them while the response is under backpressure. */
 export function sendEvents(
   response: ServerResponse,
   events: Observable<readonly [name: string, data: unknown]>,

@@ -1,4 +1,7 @@
-/** Turns the sampled envelopes of a node into marbles with readable messages. */
+/**
+ * Turns a node's sampled envelopes into marbles (the dots on the page's timeline) with readable
+ * text.
+ */
 import { type Observable, bufferTime, catchError, map, of, repeat, share } from 'rxjs'
 import { isBytes } from '../../common/base/built-ins.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
@@ -27,7 +30,7 @@ const MESSAGE_NAMES = new Map<unknown, string>(
 const codec = messagePack()
 const cells = new CellCodec(DEFAULT_LIMITS)
 
-/** The node is tapped only while a browser is subscribed. */
+/** Emits a node's marbles in batches. The node is sampled only while a browser is subscribed. */
 export function marblesOf(client: ClusterNode, pid: Pid): Observable<MarbleBatch> {
   let lastId = 0
   const toMarble = ({ ageMs, body, error, ...fields }: EnvelopeSample): Marble => {
@@ -44,7 +47,10 @@ export function marblesOf(client: ClusterNode, pid: Pid): Observable<MarbleBatch
   )
 }
 
-/** Streams and topics travel as packets, which are unpacked unless they span several envelopes. */
+/**
+ * Formats a message body. Stream and topic packets are unpacked, unless they span several
+ * envelopes.
+ */
 export function textOf(body: Uint8Array, channel: string | undefined): string {
   const msg = codec.decode(body, 0, body.length)
   const packet: unknown = channel === FLOW_CHANNEL && Array.isArray(msg) && msg.at(-1)
@@ -57,7 +63,10 @@ export function textOf(body: Uint8Array, channel: string | undefined): string {
   return shorten(lines.join('\n'), TEXT_MAX)
 }
 
-/** Leaves out the counters of a call's flow control, which would push its values out of sight. */
+/**
+ * Formats a message's heading, without the flow control counters that would push its values out of
+ * sight.
+ */
 function headingOf([type, ...fields]: Fields): string {
   const [id, , , service, , headers] = fields
   const name = MESSAGE_NAMES.get(type) ?? type

@@ -1,4 +1,4 @@
-/** The cells of the table of links. */
+/** Computes the cells of the link matrix. */
 import { hasFailed } from '../../problems/evidence.ts'
 import { labelOf } from '../../problems/format.ts'
 import type { ClusterView } from './view.ts'
@@ -8,7 +8,7 @@ export type LinkKind = 'up' | 'idle' | 'connecting' | 'down' | 'one-way' | 'unkn
 export interface Cell {
   readonly kind: LinkKind
   readonly text: string
-  /** Whether the link has failed although both of its nodes run. */
+  /** Whether the link has failed although both of its nodes are running. */
   readonly isCut: boolean
 }
 

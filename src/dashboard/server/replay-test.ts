@@ -1,6 +1,8 @@
 /** Generates a test that replays a recording. */
 
-/** Returns a file for `node --test`. The recording enters it only as ASCII string literals. */
+/**
+ * Returns a test file for `node --test`. The recording is embedded only as ASCII string literals.
+ */
 export function replayTest(recording: string): string {
   const lines = recording.split('\n').map((line) => `    ${literal(line)},`)
   return `// Replays a node's recording. Run it with \`node --test\` in a project that has rx-cluster.

@@ -1,4 +1,4 @@
-/** The page, its live data and its downloads. */
+/** The HTTP routes for the page, its live data and its downloads. */
 import { readFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { fromEvent, map, merge, startWith, takeUntil, toArray } from 'rxjs'
@@ -12,7 +12,7 @@ import { type Route, sendEvents, sendText } from './http-server.ts'
 import { marblesOf } from './marbles.ts'
 import { replayTest } from './replay-test.ts'
 
-/** What `page/build.js` writes. */
+/** The files that `page/build.js` writes, with their MIME types. */
 const FILES = {
   'index.html': 'text/html',
   'page.js': 'text/javascript',
@@ -21,7 +21,7 @@ const FILES = {
   'LICENSES.txt': 'text/plain',
 }
 
-/** Reads the page, and returns the handler of all paths. `?node=` defaults to the lowest pid. */
+/** Loads the page's files, and returns the request handler. `?node=` defaults to the lowest pid. */
 export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route {
   const files = new Map(
     Object.entries(FILES).map(([name, type]) => {

@@ -6,15 +6,15 @@ import { groupBy } from '../../problems/evidence.ts'
 import { type NodeCalls, callsOf, keyOf, measuresOf } from '../../problems/recent-calls.ts'
 import type { CallPoint, ChosenService, ServiceView } from './view.ts'
 
-/** The owner of the watch calls `tick` once a second. */
+/** Aggregates call statistics. Call `tick` once a second. */
 export class ServiceWatch {
-  /** The calls of the last seconds, by the key of their service. */
+  /** The recent calls, keyed by service. */
   calls: ReadonlyMap<string, readonly NodeCalls[]> = new Map()
   services: readonly ServiceView[] = []
   /** The chart points, by service key and node. A second without calls has no point. */
   readonly #histories = new Map<string, Map<Pid, CallPoint[]>>()
 
-  /** @param oldestMs earlier points are dropped */
+  /** @param oldestMs chart points before this time are dropped */
   tick(recent: ReadonlyMap<Pid, readonly NodeStatus[]>, atMs: number, oldestMs: number): void {
     const all = [...recent].sort(([a], [b]) => a - b).flatMap(([pid, one]) => callsOf(pid, one))
     this.calls = groupBy(all, keyOf)

@@ -6,7 +6,10 @@ import type { NodeReport } from '../../problems/evidence.ts'
 import type { DatedProblem } from '../../problems/problem.ts'
 import type { CallMeasures, CallName } from '../../problems/recent-calls.ts'
 
-/** Rates are envelopes per second. Round trips are the median and the longest over all links. */
+/**
+ * Traffic figures. Rates are envelopes per second. Round trips are the median and maximum over all
+ * links.
+ */
 export interface Measures {
   readonly sent: number
   readonly received: number
@@ -16,7 +19,7 @@ export interface Measures {
 }
 
 export interface NodeView extends NodeReport {
-  /** The host of an instance: see `Hosts`. */
+  /** The host name, for a `joinCluster` instance: see `Hosts`. */
   readonly host?: string | undefined
   readonly measures?: Measures | undefined
 }
@@ -27,7 +30,7 @@ export interface DeadLetterView extends DeadSample {
   readonly from: Pid
 }
 
-/** A second without a report has no measures. */
+/** One second of a chart. It has no measures if no report arrived. */
 export interface Point extends Partial<Measures> {
   readonly atMs: number
 }
@@ -36,7 +39,7 @@ export interface CallPoint extends Omit<CallMeasures, 'running' | 'waiting'> {
   readonly atMs: number
 }
 
-/** The calls of one name on one side, over all nodes. */
+/** One service's calls, as callers or as providers see them, summed over all nodes. */
 export interface ServiceView extends CallName, CallMeasures {
   readonly key: string
   readonly pids: readonly Pid[]
@@ -51,12 +54,12 @@ export interface ChosenService {
   })[]
 }
 
-/** The event `cluster`. Each is complete, so a slow browser can skip any of them. */
+/** The server-sent event `cluster`. Each is a full snapshot, so a slow browser can skip any. */
 export interface ClusterView {
   readonly name: string
-  /** The gravest first. */
+  /** The current problems, most severe first. */
   readonly problems: readonly DatedProblem[]
-  /** The last problems that have ended, newest first. */
+  /** The most recently ended problems, newest first. */
   readonly pastProblems: readonly DatedProblem[]
   readonly nodes: readonly NodeView[]
   readonly services: readonly ServiceView[]
@@ -74,7 +77,7 @@ export interface Marble extends Omit<EnvelopeSample, 'ageMs' | 'body' | 'error'>
   readonly text: string | undefined
 }
 
-/** The event `marbles`: the new samples of the chosen node. */
+/** The server-sent event `marbles`: the new samples of the chosen node. */
 export interface MarbleBatch {
   readonly atMs: number
   readonly marbles: readonly Marble[]

@@ -1,4 +1,4 @@
-/** Follows one node through restarts, and names why it cannot be watched. */
+/** Watches one node across restarts, and reports why if it cannot be watched. */
 import {
   type Observable,
   catchError,
@@ -31,7 +31,7 @@ export function watchNode(client: ClusterNode, pid: Pid): Observable<NodeView> {
     }, connecting),
     catchError((error: unknown) => {
       const failed = of({ pid, ...explain(error) })
-      // A closing node ends its streams just before its link, whose state says more.
+      // Delay the error: a closing node's link goes down next, and its state is more informative.
       return isClusterError(error, 'PEER_DOWN') ? failed.pipe(delay(STATUS_MS)) : failed
     }),
     repeat({ delay: RETRY_MS }),

@@ -1,4 +1,4 @@
-/** Follows the nodes of the config, and every node that one of them knows. */
+/** Watches the nodes in the config, and every node that they know. */
 import { Observable, Subscription, interval } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { STATUS_MS } from '../../status/node-status.ts'
@@ -8,16 +8,21 @@ import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { NodeView } from './view.ts'
 import { watchNode } from './watch-node.ts'
 
-/** Reports grow with the square of the nodes, and a cluster on NATS can have thousands. */
+/**
+ * Maximum number of discovered nodes to watch. Reports grow quadratically, and a NATS cluster can
+ * have thousands of nodes.
+ */
 const DISCOVERED_MAX = 256
 
-/** What a reporting node knows. */
+/** A node's peers, and which of them it reaches. */
 interface ReportingNode {
   readonly peers: readonly Peer[]
   readonly reached: ReadonlySet<Pid>
 }
 
-/** Emits every report, and the state `removed` once no node lists a discovered one any more. */
+/**
+ * Emits every report. Emits the state `removed` for a discovered node that nobody lists any more.
+ */
 export function watchNodes(
   client: ClusterNode,
   discoveredMax: number = DISCOVERED_MAX,
@@ -82,7 +87,7 @@ export function watchNodes(
   })
 }
 
-/** Where nodes disagree, an address that works wins. */
+/** Merges the nodes' peer lists. If they disagree about an address, a working one wins. */
 function listedPeers(reportingNodes: Iterable<ReportingNode>): Map<Pid, Peer> {
   const listed = new Map<Pid, Peer>()
   for (const { peers, reached } of reportingNodes) {
