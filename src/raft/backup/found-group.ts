@@ -19,8 +19,8 @@ import { join, resolve } from 'node:path'
 import { randomInt } from 'node:crypto'
 
 /**
- * How far the new group's term jumps ahead. It exceeds any term that the old group can have
- * reached, so all of that group's messages are stale.
+ * How far the new group's term jumps ahead. The old group cannot have had that many more terms, so
+ * all of its messages are stale.
  */
 const TERM_GAP = 1_000_000
 

@@ -25,7 +25,8 @@ const REVOKE_MS = 1_000
 const BATCH = { keys: 2_000, bytes: 256 * 1024 }
 /**
  * The batch limits for a restore by ordinary transactions. Their values are sent decoded, so they
- * count towards the limit on values per command. Each value takes at least a byte.
+ * count towards the limit on values per command. The byte limit keeps a batch below that, because
+ * each value takes at least a byte.
  */
 const PLAIN_BATCH = { keys: 100, bytes: 60_000 }
 /** The bytes that a key or a command needs in addition to its content. */

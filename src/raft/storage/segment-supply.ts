@@ -33,8 +33,8 @@ import type { SpaceReport } from '../consensus/log/storage.ts'
 import { StepsQueue } from '../../common/files/steps-queue.ts'
 
 /**
- * The number of segments that the log should fill between two snapshots. A segment also takes at
- * most one such share of the free space.
+ * The number of segments that the log should fill between two snapshots. The free disk space,
+ * divided by this number, also limits the size of a segment.
  */
 const SEGMENTS_PER_SNAPSHOT = 8
 /** The size of the reserve file, as a multiple of the smallest segment size. */

@@ -47,8 +47,8 @@ export class SnapshotFile {
   #id: number | undefined
   #present: OpenFile | undefined
   /**
-   * Replaced snapshots that are still being read, by id. Their files are unlinked, and exist only
-   * while they are open.
+   * Replaced snapshots that are still being read, by id. Each file is unlinked or a temporary copy,
+   * and exists only while it is open.
    */
   readonly #replaced = new Map<number, OpenFile>()
   #keptIds: readonly number[] = []

@@ -22,8 +22,8 @@ export interface ReplicaStorage {
 }
 
 /**
- * The storage of one replica. Its methods return at once, and the handler is always called
- * asynchronously.
+ * The storage of one replica. Its methods return at once. The handler is called in later tasks,
+ * except that `write` may call `skipped`, and `space` may call `fullChanged`.
  */
 export interface Storage extends ReplicaStorage {
   /** The checksum function for snapshots: see `snapshot-bytes.ts`. */
@@ -37,9 +37,8 @@ export interface Storage extends ReplicaStorage {
   /** Queues a write after all earlier writes. */
   write(write: LogWrite): void
   /**
-   * Reads blocks, starting with the one that holds the entry `from`. `done` receives at least one
-   * block, and otherwise at most `bytesMax` bytes. It receives none if the entry is not on the
-   * disk.
+   * Reads blocks, starting with the one that holds the entry `from`. `done` receives up to
+   * `bytesMax` bytes, but at least one block. It receives no block if the entry is not on the disk.
    */
   read(from: Index, bytesMax: number, done: (blocks: readonly EntryBlock[]) => void): void
   /** Discards the entries up to `index`, which the snapshot includes. */
@@ -58,7 +57,8 @@ export interface Storage extends ReplicaStorage {
   leaveSegment(done: () => void): void
   measure(done: (use: DiskUse) => void): void
   /**
-   * Describes what happened to the folder, while it is missing. The disk is then treated as full.
+   * While the folder is missing, a message that says what happened to it. The disk is then treated
+   * as full.
    */
   readonly missing?: string | undefined
   /** The total time that completed writes and syncs have waited for a blocked event loop. */

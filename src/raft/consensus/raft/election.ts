@@ -218,8 +218,8 @@ function isSplit({ log, votes, lostLeader }: Raft): boolean {
 }
 
 /**
- * Schedules an early retry of the election shortly after the leader was lost. All followers notice
- * a dead leader at the same time, so their campaigns often collide.
+ * Schedules an early retry of the election, if the leader was lost only recently. All followers
+ * notice a dead leader at the same time, so their campaigns often collide.
  */
 function retrySoon(raft: Raft, { nowMs, random }: StepContext): void {
   const { electionTimeoutMs } = raft.tuning

@@ -26,8 +26,9 @@ export interface ReplicaIdentity {
   /** A random number that the disk got when it was first used. */
   readonly replicaId: number
   /**
-   * One number for each start on this disk, from the start that the log has recorded to the current
-   * one. Each number has a random part, so two copies of a disk differ from their next start on.
+   * One number for each recent start on this disk, ending with the current start. Each number has a
+   * random part, so two copies of a disk differ from their next start on. A start is dropped some
+   * time after the log has recorded a later one.
    */
   readonly incarnations: readonly number[]
 }

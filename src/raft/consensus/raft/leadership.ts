@@ -172,7 +172,8 @@ export function sendHeartbeats(raft: Raft, nowMs: number, effects: RaftEffect[])
   raft.heartbeatAtMs = nowMs + raft.tuning.heartbeatMs
   for (const [to, progress] of raft.followers) {
     sendRequest(raft, to, progress, [], effects)
-    // Allow a small probe to be resent, because the probe or its answer may have been lost.
+    // Allow a small probe to be resent, because the probe or its answer may have been lost. For a
+    // larger probe, the answer to this heartbeat is enough.
     if (progress.probedBytes <= REPEATED_PROBE_BYTES) progress.isProbed = false
   }
 }
@@ -280,7 +281,10 @@ export function awaitCommit({ followers }: Raft, pid: Pid, index: Index): void {
   if (progress !== undefined) progress.awaited = Math.max(progress.awaited, index)
 }
 
-/** Sends a follower the commit index now, unless it has already been sent `index` or higher. */
+/**
+ * Sends the commit index now to a follower in the `replicate` state, unless it has already been
+ * sent `index` or higher.
+ */
 export function sendCommit(raft: Raft, to: Pid, index: Index, effects: RaftEffect[]): void {
   const progress = raft.followers.get(to)
   if (progress?.state !== 'replicate' || progress.commitSent >= index) return

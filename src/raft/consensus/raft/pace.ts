@@ -51,7 +51,10 @@ export function noteSync(raft: Raft, tookMs: number, nowMs: number, blockedMs = 
   return isKnown
 }
 
-/** Records the round-trip time, sync time and inability to vote that a peer's packet reports. */
+/**
+ * Records a peer's measurements when its packet arrives: the round-trip time of the link, and the
+ * sync time and any problem that the packet reports.
+ */
 export function notePeer(raft: Raft, pid: Pid, said: PeerPace | undefined, nowMs: number): void {
   const roundTripMs = counted(raft, said?.roundTripMs ?? 0, NEGLIGIBLE.roundTrip)
   const syncMs = counted(raft, said?.syncMs ?? 0, NEGLIGIBLE.sync)
@@ -110,7 +113,8 @@ export function quorumSyncMs(raft: Raft, ownMs: number, nowMs: number): number {
 }
 
 /**
- * Returns the sync time of another replica, or Infinity if that replica is silent or cannot vote.
+ * Returns the sync time of another replica, or Infinity if that replica is silent, or cannot vote
+ * or be elected.
  */
 export function peerSyncMs(
   { role, pace, tuning, leaderSeenMs }: Raft,

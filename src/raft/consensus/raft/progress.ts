@@ -25,7 +25,10 @@ export interface Progress {
   /** The unacknowledged requests with entries, oldest first. */
   readonly inFlight: RingQueue<SentEntries>
   inFlightBytes: number
-  /** Whether a probe is outstanding. The next probe waits for the answer, or for a heartbeat. */
+  /**
+   * Whether a probe is outstanding. The next probe waits for an answer or, after a small probe, for
+   * the next heartbeat.
+   */
   isProbed: boolean
   /**
    * The last entry in the latest probe. If the probe succeeds, replication continues after that

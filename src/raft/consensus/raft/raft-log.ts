@@ -203,9 +203,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the highest index, up to `index`, whose entry has at most this term. After a conflict
-   * at `index`, the logs of leader and follower cannot match at any higher index (thesis, section
-   * 3.5).
+   * Returns the highest index, up to `index`, whose entry has at most this term. If a leader and a
+   * follower conflict at `index`, their logs cannot match beyond the returned index (thesis,
+   * section 3.5).
    */
   lastIndexWithTerm(index: Index, term: Term): Index {
     let end = Math.min(index, this.#lastIndex)
@@ -219,8 +219,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns blocks, starting with the one that holds `index`: at least one, and otherwise at most
-   * `bytesMax` bytes. Returns undefined if the first block is not in memory.
+   * Returns blocks, starting with the one that holds `index`: up to `bytesMax` bytes, but at least
+   * one block. Returns undefined if the first block is not in memory.
    */
   blocksFrom(index: Index, bytesMax: number): readonly EntryBlock[] | undefined {
     if (index > this.#lastIndex) return []

@@ -156,7 +156,10 @@ export interface ChangeRequest {
  */
 export type ChangeOutcome = 'done' | 'in-progress' | 'no-voters' | 'not-caught-up'
 
-/** Answers a change request. This is the only way in which a removed replica learns the outcome. */
+/**
+ * Answers a change request. The requester cannot rely on its log for the outcome, because the
+ * change may remove it.
+ */
 export interface ChangeAnswer {
   readonly type: 'change-answer'
   readonly id: number

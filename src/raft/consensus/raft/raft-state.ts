@@ -141,7 +141,9 @@ export interface Raft {
 /** The reasons why a running replica cannot vote or be elected. */
 export const HINDRANCES = ['recovering', 'excluded', 'disk-full', 'disk-stalled'] as const
 
-/** A peer's round-trip time, its sync time, and the reason why it cannot vote, if any. */
+/**
+ * A peer's round-trip time, its sync time, and the reason why it cannot vote or be elected, if any.
+ */
 export interface PeerPace {
   readonly roundTripMs: number
   readonly syncMs: number
@@ -168,7 +170,10 @@ export interface Pace {
   readonly heardMs: Map<Pid, number>
   /** When this replica last started a pre-vote, or stepped down. */
   askedMs: number
-  /** The measurements of peers that are slow or cannot vote. Other peers have no entry. */
+  /**
+   * The measurements of peers that are slow, or that cannot vote or be elected. Other peers have no
+   * entry.
+   */
   readonly peers: Map<Pid, PeerPace & { readonly atMs: number }>
 }
 
@@ -218,8 +223,8 @@ export interface Transfer {
 }
 
 /**
- * Proposals that the leader holds during a leadership transfer. It must keep them: if the transfer
- * fails, no change of leader makes their senders retry.
+ * Proposals that the leader holds during a leadership transfer. If the transfer fails, the leader
+ * appends them itself, because their senders see no new leader and so do not retry at once.
  */
 export interface HeldProposals {
   readonly proposals: Proposal[]
@@ -347,7 +352,8 @@ export type RaftEvent =
   /** Discards all entries that the latest snapshot includes. */
   | { readonly type: 'compact' }
   /**
-   * The result of a `read-snapshot` effect. `bytes` is empty if that snapshot has been replaced.
+   * The result of a `read-snapshot` effect. `bytes` is empty if that snapshot was replaced and not
+   * kept.
    */
   | {
       readonly type: 'snapshot-read'
@@ -553,8 +559,9 @@ export function createRaft(
 }
 
 /**
- * Returns the minimum time that a started replica waits for a leader. It is short with pre-vote,
- * because a group that was entirely down has no leader, and a needless pre-vote does no harm.
+ * Returns the minimum time that a started replica waits for a leader. It is short with pre-vote and
+ * without lease reads, because a group that was entirely down has no leader, and a needless
+ * pre-vote does no harm.
  */
 function firstElectionMs(tuning: RaftTuning): number {
   const { preVote, leaseClockDrift, electionTimeoutMs } = tuning

@@ -71,8 +71,8 @@ export function setLeader(raft: Raft, leader: Pid | undefined): void {
 
 /** Resets the election timer. Its random part makes two simultaneous candidates unlikely. */
 export function postponeElection(raft: Raft, { nowMs, random }: StepContext): void {
-  // Allow for slow disks and round trips only during an election, because heartbeats wait for
-  // neither.
+  // Add `electionSlackMs` only while there is no leader. An election waits for disks and round
+  // trips, but heartbeats do not.
   const isElecting = raft.leader === undefined
   const extraMs = staggerMs(raft, nowMs) + (isElecting ? electionSlackMs(raft, nowMs) : 0)
   raft.electionAtMs = nowMs + leaderTimeoutMs(raft) * (1 + random()) + extraMs

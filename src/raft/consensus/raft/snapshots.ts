@@ -4,8 +4,8 @@
  *
  * The leader reads its snapshot file in chunks, and sends each as a `snapshot-part`. It keeps a
  * window of chunks in flight, and heartbeats continue meanwhile. The follower writes each chunk,
- * and reports the offset to continue from in a `snapshot-answer`. After the last chunk, it restores
- * its state from the snapshot, and its log continues after it.
+ * and reports the offset to continue from in a `snapshot-answer`. After the last chunk, the
+ * follower restores its state from the snapshot.
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { SavedSnapshot } from '../log/saved-state.ts'
@@ -107,8 +107,8 @@ export function sendSnapshot(
   const { transfer } = progress
   if (progress.round <= transfer.round) transfer.movedMs = nowMs
   if (nowMs >= transfer.movedMs + tuning.electionTimeoutMs + 2 * slackMs(raft, nowMs)) {
-    // No progress, so resend the unacknowledged bytes. If all were acknowledged, the follower has
-    // died after the last chunk, so start over.
+    // No progress, so resend the unacknowledged bytes. If all were acknowledged, start over: the
+    // follower has not installed the snapshot, perhaps because it crashed.
     if (transfer.acknowledged === size) transfer.acknowledged = 0
     transfer.next = transfer.acknowledged
     transfer.isReading = false

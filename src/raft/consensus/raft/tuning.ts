@@ -15,8 +15,8 @@ export interface RaftTuning {
    */
   readonly commitDelayMs: number
   /**
-   * A write that takes longer than this counts as stalled. A replica with a stalled disk does not
-   * lead.
+   * A write that takes longer than this counts as stalled, unless the group's other disks are slow
+   * too. A replica with a stalled disk does not lead.
    */
   readonly diskStallMs: number
   /** Maximum bytes of entries per append request. A larger block is sent alone. */

@@ -8,8 +8,8 @@ import { type EntryBlock, type Index, lastIndexOf } from '../../consensus/raft/r
 const SEARCH_BYTES = 65_536
 
 /**
- * Reads blocks, starting with the one that holds the entry `from`: at least one, and otherwise at
- * most `bytesMax` bytes. Returns none if the entry cannot be read.
+ * Reads blocks, starting with the one that holds the entry `from`: up to `bytesMax` bytes, but at
+ * least one block. Returns no block if the entry cannot be read.
  */
 export function* readBlocks(
   index: LogIndex,
