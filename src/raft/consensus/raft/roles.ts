@@ -22,8 +22,8 @@ export function becomeFollower(
   context: StepContext,
 ): void {
   if (term > raft.term) enterTerm(raft, term, undefined)
-  // A follower resets its election timer only for a leader or a granted vote (thesis, section 3.4).
-  // Otherwise a candidate that cannot win could keep a better one from campaigning.
+  // A follower resets its election timer only for a leader or a granted vote. Otherwise a candidate
+  // that cannot win could keep a better one from campaigning.
   const { role } = raft
   raft.role = 'follower'
   if (role === 'leader') {
