@@ -121,7 +121,9 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   readonly disk: ReplicaDisk
   /** The jobs of `whileLeader`. */
   readonly jobs: RunningWork
-  /** Emits whenever a majority is known to be unreachable, and at once if it already is. */
+  /**
+   * Emits whenever the replica is known to reach no majority, and at once if that is already so.
+   */
   readonly outOfContact: Observable<unknown>
   /** False once the replica has failed or begun to close. */
   isLive = true
@@ -483,8 +485,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const isImplicit = machine.hash === undefined
     this.#raft = running.raft
     this.#monitor = new ReplicaMonitor(running, {
-      // Compare only once the group runs the new version. Until then, members may run code with a
-      // different hash or additional fields.
+      // If this code's version is above 1, compare only after the group has raised its version.
+      // Until then, members may run code with a different hash or additional fields.
       isCompared: () =>
         isImplicit
           ? machine.save === undefined && this.version === this.#tuning.version
@@ -556,8 +558,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       this.#condition.warn(`failed while it was closing: ${error.message}`)
       return
     }
-    // Warn unless the failure is reported elsewhere. A subscriber of `status` is not enough,
-    // because it may swallow the error, so it takes a log or a store, which warns by itself.
+    // Warn unless `status` has a subscriber and the failure is also reported by `logTo` or by a
+    // store. A subscriber alone may swallow the error.
     const isLogged = servicesBehind(this.#mailbox)?.errors.isLogged === true
     const isSeen = this.#condition.status.observed && (isLogged || this.store !== undefined)
     this.#condition.setFailure(error)

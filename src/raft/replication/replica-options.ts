@@ -25,8 +25,8 @@ import { TARGET_VERSIONS, declaredVersion } from './state/state-machine.ts'
  */
 const HEARTBEATS = 4
 /**
- * Maximum number of full append requests in flight per follower. It is far below what the
- * follower's send queue holds.
+ * Maximum number of full append requests in flight per follower. It is far below what the send
+ * queue for that follower holds.
  */
 const REQUESTS_IN_FLIGHT = 256
 

@@ -33,7 +33,7 @@ const ADMIN: RequestDefinition<TypeGuard<AdminRequest>, TypeGuard<readonly unkno
 
 /**
  * Serves admin requests for all replicas of a node until it closes. It runs once per node, and does
- * nothing for a mailbox without node services.
+ * nothing for a user-made mailbox without `NodeServices`.
  */
 export const serveAdmin = nodePart((mailbox: GroupMailbox): void => {
   const channel = servicesOf(mailbox)?.groupChannel('store', ADMIN_GROUP)

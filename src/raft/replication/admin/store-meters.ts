@@ -7,8 +7,8 @@ import { nodePart, servicesOf } from '../../../common/ports/node-services.ts'
 export type MeterOf = (call: string) => CallMeter | undefined
 
 /**
- * Returns the meters of a node's stores, or undefined for a mailbox without node services. Each
- * meter is named `store GROUP: CALL`.
+ * Returns the meters of a node's stores, or undefined for a user-made mailbox without
+ * `NodeServices`. Each meter is named `store GROUP: CALL`.
  */
 export const storeMetersOf = nodePart((mailbox): CallMeters | undefined => {
   const tallies = servicesOf(mailbox)?.tallies

@@ -52,7 +52,7 @@ export type PendingOutcome =
 /** Sends entries to the leader, which may be this replica. */
 export type Propose = (proposals: readonly Proposal[]) => void
 
-/** The limits on unanswered commands: in bytes, and in full blocks. */
+/** The limits on commands in flight: in bytes, and in full blocks. */
 const WINDOW_BYTES = 4 * 1024 * 1024
 const WINDOW_BLOCKS = 256
 
@@ -167,8 +167,9 @@ export class Proposals {
   }
 
   /**
-   * Resends everything if the oldest unanswered command is the same as at the last call. Only the
-   * oldest command is checked, because later ones may get through while it is lost.
+   * Resends everything if the oldest unanswered command is the same as at the last call, unless
+   * `mayBeSlow` returns true. Only the oldest is checked, because later commands may get through
+   * while it is lost.
    */
   checkProgress(mayBeSlow = (_checks: number): boolean => false): void {
     const [oldest = this.#nonce] = this.#numbered.values()
@@ -196,7 +197,7 @@ export class Proposals {
   }
 
   /**
-   * Records that results may have been missed, because they were in a snapshot or their relaying
+   * Records that results may have been missed, as when they were in a snapshot or their relaying
    * replica is gone.
    */
   onMissed(): void {
@@ -237,7 +238,7 @@ export class Proposals {
     this.abandon(cause, { type: 'ended', wasSent: false, cause })
   }
 
-  /** Ends all current commands. The unsent ones get the outcome `unsent`. */
+  /** Ends all current commands. The commands in `#queued` get the outcome `unsent`. */
   abandon(cause: ClusterError, unsent: PendingOutcome): void {
     const sent = [...this.#numbered.values()]
     const queued = [...this.#queued]

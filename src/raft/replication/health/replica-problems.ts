@@ -17,8 +17,8 @@ const STALL_MS = 5_000
 export const SLOW_LINK_MS = 60_000
 const STALL_TICKS = STALL_MS / TICK_MS
 /**
- * How long a sync that a blocked event loop has delayed stays in the report. It matches how long
- * the problem `blocked` lasts after any other delay.
+ * How long a sync delay from a blocked event loop stays in the report. Monitoring shows other event
+ * loop delays for equally long, as the problem `blocked`.
  */
 const BLOCKED_MEMORY_MS = 10_000
 const MEASURE_TICKS = 4

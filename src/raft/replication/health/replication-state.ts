@@ -74,8 +74,8 @@ export class ReplicationStateTracker {
   }
 
   /**
-   * Whether local reads can be served. After a crash, they wait for a leader for as long as one is
-   * expected.
+   * Whether local reads can be served. After a crash, they wait until the replica has caught up. A
+   * replica with a snapshot stops waiting once no leader is expected.
    */
   get hasState(): boolean {
     const { raft, updater, scheduler, wasClosed } = this.#replica

@@ -115,7 +115,8 @@ export class StateCheck {
       const startMs = scheduler.now()
       const digest = this.#handler.digest()
       this.#dueMs = Math.max(this.#dueMs, startMs + (scheduler.now() - startMs) / TIME_SHARE)
-      // Clear the differences if the state has become too large to compare.
+      // Without a `hash`, clear the differences once the state cannot be compared, as when it has
+      // become too large.
       if (digest === undefined && this.#handler.isImplicit) this.#differing.clear()
       if (digest === undefined) continue
       digests.set(raft.pid, digest)

@@ -94,8 +94,8 @@ export class ChangeRequests {
   }
 
   /**
-   * Ends all requests, because this replica was removed and will get no answers. A request that the
-   * new membership satisfies succeeds.
+   * Ends all requests, because this replica was removed and will get no answers. A removal succeeds
+   * if the new membership already reflects the whole request.
    */
   onRemoved(voters: readonly Pid[], error: ClusterError): void {
     for (const [id, { change }] of this.#pending) {

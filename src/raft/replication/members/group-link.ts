@@ -170,7 +170,7 @@ export class GroupLink {
     return this.#mailbox.links.value.get(pid)?.state === 'up'
   }
 
-  /** Sends a packet that only identifies this replica, and has no effect on Raft. */
+  /** Sends a packet that only identifies this replica, so that the peer can send notes to it. */
   greet(to: Pid): void {
     if (!this.#mailbox.links.value.has(to)) return
     this.send(to, { type: 'introduction', hasLog: true, members: [], replicaId: 0 })
@@ -303,8 +303,8 @@ export class GroupLink {
   }
 
   /**
-   * Opens the paced send queue for a peer. Returns undefined for a mailbox without node services,
-   * whose traffic must go through its own outbox.
+   * Opens the paced send queue for a peer. Returns undefined for a user-made mailbox without
+   * `NodeServices`, whose traffic must go through its own outbox.
    */
   #openLane(pid: Pid): PacedLane | undefined {
     const services = servicesOf(this.#mailbox)

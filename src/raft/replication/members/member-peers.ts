@@ -109,8 +109,9 @@ export class MemberPeers {
   }
 
   /**
-   * Reports newly added members to the node's peers. A changed address counts as an addition,
-   * because one snapshot may include both a member's removal and its return.
+   * Records newly added members in the node's list of peers, which overrides their earlier removal
+   * from it. A changed address counts as an addition, because one snapshot may include both a
+   * member's removal and its return.
    */
   #noteEntries(logged: Peers): void {
     const before = this.#logged ?? logged

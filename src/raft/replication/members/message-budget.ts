@@ -35,8 +35,8 @@ const ROOM_BYTES_MIN = 256
 const RESULT_VALUES = 16
 
 /**
- * Returns the message limits of a mailbox's node, or the defaults for a mailbox without node
- * services.
+ * Returns the message limits of a mailbox's node, or the defaults for a user-made mailbox without
+ * `NodeServices`.
  */
 export function messageLimitsOf(mailbox: object): MessageLimits {
   return servicesOf(mailbox)?.limits ?? DEFAULT_LIMITS

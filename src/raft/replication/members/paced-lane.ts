@@ -234,9 +234,9 @@ export class PacedLane {
   }
 
   /**
-   * Returns whether the current burst is full, and if so schedules the next. The receipts of one
-   * frame return together, so a window that is sent as one frame would leave the link idle for a
-   * round trip.
+   * Returns whether a high-latency link's current burst is full, and if so schedules the next. The
+   * receipts of one frame return together, so a window that is sent as one frame would leave the
+   * link idle for a round trip.
    */
   #awaitsNextBurst(nowMs: number): boolean {
     const { atMs, bytes } = this.#burst

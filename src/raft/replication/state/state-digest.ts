@@ -1,6 +1,7 @@
 /**
- * The digest of a state whose machine has no `hash`. It covers what `encodeState` writes, so it
- * survives a snapshot. It ignores the order of keys and of the members of a set.
+ * The digest of a state whose machine has no `hash`. It covers what `encodeState` writes, so saving
+ * and loading a snapshot does not change it. It ignores the order of keys and of the members of a
+ * set.
  */
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../../common/base/built-ins.ts'
 import { DEPTH_MAX } from '../../../common/codec/limits.ts'

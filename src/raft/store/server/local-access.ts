@@ -66,7 +66,9 @@ export class LocalAccess implements StoreAccess {
   readonly #replica: StoreReplica
   readonly #source: ChangeSource
   readonly #scheduler: SchedulerLike
-  /** Errors when the replica has closed or been removed, so that no more changes will come. */
+  /**
+   * Errors when the replica has closed, failed or been removed, so that no more changes will come.
+   */
   readonly #stopped: Observable<never>
 
   constructor(replica: StoreReplica, source: ChangeSource, scheduler: SchedulerLike, warn: Warn) {

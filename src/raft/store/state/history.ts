@@ -11,7 +11,7 @@ import { INTERNAL, StoreRecord } from './store-record.ts'
 
 /** Compaction keeps this number of changes in the replicated part, unless `BYTES_MAX` applies. */
 const CHANGES_MAX = 10_000
-/** Size limit of the replicated part. Compaction cuts the part to half of this size. */
+/** Size limit of the replicated part. Compaction cuts the part to at most half of this size. */
 const BYTES_MAX = 64 * 1024 * 1024
 /** Changes are compacted in batches of this size. */
 const COMPACT = 1_000

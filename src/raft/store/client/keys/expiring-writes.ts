@@ -4,8 +4,8 @@
  *
  * A lease's TTL starts only at the second clock entry after its grant (see `leases.ts`), which
  * leaves 500 ms of slack. Writes with the same `ttlMs` within 250 ms share a lease, so a busy
- * writer needs four leases per second instead of one per key. A slower write renews its lease until
- * it is answered, so that the key's TTL counts from the write.
+ * writer needs four leases per second instead of one per key. A write that outlasts the slack
+ * renews its lease until it is answered, so that the key's TTL counts from the write.
  *
  * If a lease has expired during a stall, the write requests a new one before it is sent. If a lease
  * expires while the write is in flight, the write has no effect and is retried with a new lease. It

@@ -51,8 +51,9 @@ const RELEASE_MS = 2_500
  */
 const RELEASE_SHARE = 0.1
 /**
- * How long after an abort, as a fraction of `closeTimeoutMs`, a `withLock` fails early if older
- * work still blocks the close. That work is assumed to await the `withLock`.
+ * The fraction of `closeTimeoutMs` after which an aborted `withLock` fails early, if older work
+ * still blocks the close. That work is assumed to await the `withLock`. The time counts from the
+ * abort.
  */
 const AWAITED_SHARE = 0.1
 /**

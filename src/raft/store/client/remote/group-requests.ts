@@ -133,8 +133,8 @@ export class GroupRequests {
    */
   #pageBytes = PAGE_BYTES_MAX / 4
   /**
-   * Set while no member serves requests. Holds the timer of the warning, and the peers already
-   * probed.
+   * Set from a failed attempt until a request is served again. Holds the timer of the warning, and
+   * the peers already probed.
    */
   #outage:
     | { readonly sinceMs: number; readonly warning: Subscription; readonly probed: Set<Pid> }

@@ -5,7 +5,7 @@ import type { Random } from '../../../../common/base/seeded-random.ts'
 import { isUsable } from '../../../../common/model/peer.ts'
 import { hasFailed } from '../../../replication/members/out-of-contact.ts'
 
-/** How long after a failure a member is not considered an alternative to a stale member. */
+/** For this long after a failure, a member is not preferred over a member with stale state. */
 const SUSPECT_MS = 3_000
 
 /**

@@ -37,17 +37,18 @@ export interface StoreAccess {
   readonly leader: Pid | undefined
   /** Whether a command may have reached the group yet. */
   readonly hasContact: boolean
-  /** Emits when a majority of the group seems unreachable, or immediately if it already does. */
+  /** Emits when no majority of the group seems reachable, or immediately if that is already so. */
   readonly outOfContact: Observable<unknown>
   /** Errors with the reason when the access has ended. */
   readonly ended: Observable<never>
   /**
-   * Emits when a replica that served reads is repaired after diverging. Earlier reads may be wrong.
+   * Emits when a replica that served reads has diverged and begins a repair. Earlier reads may be
+   * wrong.
    */
   readonly repaired: Observable<unknown>
   /** Proposes a command once, at the first subscription, and emits its result. */
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }>
-  /** Like `propose`, but bypasses `maxPending` and the queue of user writes. */
+  /** Like `propose`, but bypasses `maxPending` and the limit on commands in flight. */
   upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }>
   /** Runs the query at each subscription, and emits the first page. */
   read(query: StoreQuery, mode: ReadMode): Observable<Page>

@@ -41,7 +41,7 @@ export interface MemberStatus {
   readonly learners: readonly Pid[]
   /**
    * Whether its disk has lost entries. `isExcluded` means that the group does not recognize its
-   * disk. In both cases, the replica takes no part in the group.
+   * disk. In both cases, the replica cannot become the leader.
    */
   readonly isRecovering: boolean
   readonly isExcluded: boolean

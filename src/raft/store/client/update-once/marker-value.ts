@@ -8,8 +8,8 @@ import { createHash } from 'node:crypto'
 /** Distinguishes a hash from the values in markers that applications write themselves. */
 const PREFIX = 'fp1:'
 /**
- * 96 bits rule out accidental collisions, and keep small the markers that every member holds in
- * memory.
+ * 96 bits rule out accidental collisions. A longer hash would waste memory, because every member
+ * holds every marker.
  */
 const HASH_BYTES = 12
 

@@ -197,8 +197,9 @@ export class ChangeFeed {
     const areAlike = watchers.every(
       ({ prefix, first }) => prefix === one?.prefix && first === one.first,
     )
-    // Blame these watchers only if the request was exactly theirs. It may have included watchers
-    // that have since left.
+    // Fail these watchers if the request was exactly theirs, or if no single watcher can have
+    // caused the error. Otherwise bisect, since the request may have included watchers that have
+    // since left.
     const { cover = [], next } = one?.cohort ?? {}
     const wasExact = areAlike && next === one?.first && cover.every((own) => own === one?.prefix)
     if (wasExact || !isErrorOfPart(error)) {
