@@ -54,7 +54,8 @@ export class RecordedEpochs {
   receive(event: ReceivedEvent, peer: FlowPeer | undefined, deliver: () => void): void {
     const { from } = event
     const { toEpoch } = epochsOf(event)
-    // Assume a match if the epoch is unknown, as when the recording's start was dropped.
+    // Assume a match if the recorded node's own epoch is unknown, as when the recording's start was
+    // dropped.
     const isCurrent = toEpoch > 0 && toEpoch === (this.#epochs.get(from) ?? toEpoch)
     if (peer === undefined || !isCurrent) return deliver()
     if (beginsAssociation(event)) peer.assumeEpoch(toEpoch)

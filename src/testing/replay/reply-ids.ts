@@ -67,7 +67,8 @@ export class ReplyIds {
   /** Explanations of why some requests did not receive their replies. */
   get reasons(): string[] {
     this.#readTrace()
-    // Exclude requests that the replay never sent, because `sends.missing` lists them.
+    // Exclude a request that the replay never sent, unless another send took its id.
+    // `sends.missing` already lists such requests.
     const { length } = [...this.#unmatched].filter(
       ([key, wasTaken]) => wasTaken || this.#replayed.byKey.has(key),
     )

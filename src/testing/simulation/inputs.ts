@@ -38,7 +38,7 @@ export class Inputs {
 
   /**
    * Schedules an input.
-   * @param what describes the input, for a warning message
+   * @param what describes the input, for the message shown if the run ends before the input is due
    */
   add(what: string, inMs: number, work: () => void): void {
     const input = { what, atMs: this.#host.nowMs + inMs }
@@ -84,8 +84,8 @@ export class Inputs {
   command(pid: Pid, command: unknown): void {
     const { runStats, cluster } = this.#host
     const process = cluster.instances.get(pid)?.process
-    // Warn only if the node never receives any command. A fault may be meant to lose some commands,
-    // but hardly all.
+    // Show this hint only if the node never receives any command. A fault may be meant to lose some
+    // commands, but hardly all.
     const name = `node ${pid} took no command`
     const remedy = 'Send one while its process is running'
     runStats.suspicions.raise(name, () => ({ name, problem: 'it was down or paused', remedy }))
@@ -97,7 +97,7 @@ export class Inputs {
     })
   }
 
-  /** Adds a warning if the run ended before a scheduled input was due. */
+  /** Adds a hint (a non-fatal warning) if the run ended before a scheduled input was due. */
   noteUnused(): void {
     const [first, ...others] = [...this.#waiting].sort((a, b) => a.atMs - b.atMs)
     if (first === undefined) return

@@ -69,7 +69,8 @@ export const MILLISECONDS: Rule = numberFrom({ min: 0, max: Number.MAX_SAFE_INTE
  */
 export interface Search {
   /**
-   * Injects a fault that an envelope or a call has triggered, unless the fault is impossible now.
+   * Injects a fault that an envelope or a call has triggered, unless the fault is impossible now or
+   * exceeds the scenario's limits.
    */
   inject(fault: Fault): void
   /** Called when a process exits by itself, or fails to start because of a fault on a fake. */
@@ -110,7 +111,8 @@ export class SimWorld implements World {
   /** Called after each event. */
   onEvent: (() => void) | undefined
   /**
-   * Called when the run is so busy that it may never end. Throws if the test is certain to fail.
+   * Called when the run has so many envelopes and events that it may never end. Throws if the test
+   * is certain to fail.
    */
   onRunaway: (() => void) | undefined = () => this.#expectations.failEarly()
   /** The nodes that `start` skips, because a `late-start` fault starts them later. */
@@ -332,7 +334,7 @@ export class SimWorld implements World {
     this.#lateChecks.addAt(site, atMs)
   }
 
-  /** Like `at`, but for internal work: there is no warning if the run ends before `atMs`. */
+  /** Like `at`, but for internal work, so it is not reported if the run ends before `atMs`. */
   schedule(atMs: number, work: () => void): void {
     checkArgument('at', 'atMs', atMs, MILLISECONDS)
     this.clock.at(atMs, work)
@@ -561,8 +563,8 @@ export class SimWorld implements World {
   }
 
   /**
-   * Completes the trace of each `check`, and warns of `at` or `eventually` calls that came too
-   * late.
+   * Completes the trace of each `check`, and adds hints about `at` or `eventually` calls that came
+   * too late.
    */
   protected completeChecks(replacements: Replacements): void {
     this.traceChecks.complete(replacements)

@@ -68,8 +68,8 @@ export function packageOf(file: string): string | undefined {
 }
 
 /**
- * Called when a buffer is filled with real random bytes outside a run. Keeps runs from using those
- * bytes.
+ * Called when a buffer is filled with real random bytes outside a run. If it is the pool of nanoid
+ * or uuid, keeps runs from using those bytes.
  */
 export function onFilledOutside(buffer: unknown, below: Below): void {
   const name = packageOf(callerFile(below)) ?? ''

@@ -7,7 +7,9 @@ import type { Replacements } from '../time/replacements.ts'
 import { fsBinding } from './node-internals.ts'
 import { packageOf } from './package-state.ts'
 
-/** The `async_hooks` resource types that do real I/O, except those of the console and of `Blob`. */
+/**
+ * The `async_hooks` resource types that may do real I/O, except those of the console and of `Blob`.
+ */
 const OF_THE_MACHINE = new Set(Object.keys(asyncHooks.asyncWrapProviders ?? {}))
 for (const type of ['SIGNALWRAP', 'TTYWRAP', 'PIPEWRAP', 'BLOBREADER']) OF_THE_MACHINE.delete(type)
 

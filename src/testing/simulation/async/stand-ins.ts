@@ -28,7 +28,7 @@ import type { NodeInstance } from '../cluster/sim-cluster.ts'
 import { callerOf } from '../disk/folder-stand-ins.ts'
 import type { SimWorld } from '../sim-world.ts'
 
-/** The value of each setting that is equivalent to leaving it unset. */
+/** For each of these settings, the value that means the same as leaving it unset. */
 const WHEN_UNSET: LimitOptions = { connect: 'eager', maxStallMs: 0 }
 
 /**

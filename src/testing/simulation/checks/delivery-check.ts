@@ -23,8 +23,8 @@ interface Anomalies {
 }
 
 /**
- * Every envelope sent to one pid. Kept with `onRestart: 'resend'`, where each incarnation of the
- * receiver may get an envelope again.
+ * Every envelope that one incarnation sent to one pid. Kept with `onRestart: 'resend'`, where each
+ * incarnation of the receiver may get an envelope again.
  */
 interface History {
   readonly sent: MsgId[]

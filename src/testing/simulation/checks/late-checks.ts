@@ -1,5 +1,6 @@
 /**
- * Warns about `world.at` and `world.eventually` calls that are due only after the run has ended.
+ * Adds hints (non-fatal warnings) about `world.at` and `world.eventually` calls that are due only
+ * after the run has ended.
  */
 import type { RunStats } from '../run-stats/run-stats.ts'
 import { isOwn, placeIn } from '../time/call-site.ts'
@@ -15,7 +16,7 @@ interface Host {
 }
 
 /**
- * Tracks the `at` and `eventually` calls of one run by call site. A site gets a warning only if all
+ * Tracks the `at` and `eventually` calls of one run by call site. A site is reported only if all
  * its calls were too late, in every seed, because the last call of a series is rarely meant to run.
  */
 export class LateChecks {
@@ -48,8 +49,8 @@ export class LateChecks {
   }
 
   /**
-   * Adds a tentative warning for each call site that was not reached in time. Call it once, after
-   * the nodes have closed.
+   * Adds a tentative hint for each call site that was not reached in time. Call it once, after the
+   * nodes have closed.
    */
   raiseHints(isSearch: boolean): void {
     const { suspicions } = this.#host.runStats

@@ -1,29 +1,37 @@
 /**
- * Decides when a run is so busy that it should be aborted if its marbles can no longer match. A
- * complete run gives a better report, so only a run that may never end is aborted. Work is counted,
- * not timed, so that a seed always gives the same report.
+ * Detects a runaway: a run with so many envelopes and clock events that it may never end. Such a
+ * run is aborted if its marbles can no longer match. Other runs finish, which gives a better
+ * report. Detection counts envelopes and events, not real time, so that a seed always gives the
+ * same report.
  *
- * The early check compares only the positions of marks. Values are compared at the end. A marble
- * test file whose expected output is missing or being rewritten is aborted only if its output is
- * too long or dense to draw.
+ * The early check compares only the positions of marks. Values are compared at the end. If a test
+ * in a marble file has no expected output yet, or is being rewritten, it is aborted only if its
+ * output is too long or dense to draw.
  */
 
 /**
- * Work is measured in envelopes. Eight clock events take about as much real time as one envelope.
+ * The number of clock events that take about as much real time as one envelope. A run's `work` is
+ * its envelope count plus its event count divided by this number.
  */
 const EVENTS_PER_ENVELOPE = 8
-/** The work at which measuring starts. An ordinary marble test stays below it. */
+/**
+ * The run size, in envelopes, at which runaway detection starts. An ordinary marble test stays
+ * below it.
+ */
 const WORK_MIN = 2 ** 11
-/** The work at which any run counts as a runaway. It takes a few seconds of real time. */
+/**
+ * The run size, in envelopes, at which even steady growth counts as a runaway. Reaching it takes a
+ * few seconds of real time.
+ */
 const WORK_MAX = 2 ** 19
 /**
- * The number of consecutive quick doublings of the work that indicates exponential growth. A burst
- * or a change of rate causes only one or two.
+ * How many times in a row a run's size (envelopes and events) must double quickly to count as
+ * exponential growth. A burst or a change of rate causes only one or two quick doublings.
  */
 const QUICK_DOUBLINGS_MIN = 3
 /**
- * A doubling of the work is quick if it takes less than this multiple of the previous doubling's
- * time. The ratio is 2 at a steady rate, and 1 under exponential growth.
+ * A doubling of a run's size (envelopes and events) is quick if it takes less than this multiple of
+ * the previous doubling's time. The ratio is 2 at a steady rate, and 1 under exponential growth.
  */
 const QUICK_RATIO = 1.5
 
@@ -31,20 +39,24 @@ const QUICK_RATIO = 1.5
 export const STOPPED =
   'the run was stopped early, because it is very busy and this lane can no longer match'
 
-/** Detects a run that may never end, by checking its growth each time its work has doubled. */
+/**
+ * Detects a run that may never end. Checks the growth rate each time the run's size, counted in
+ * envelopes and events, has doubled.
+ */
 export class Runaway {
   #nextWork = WORK_MIN
   #lastMs: number | undefined
   /**
-   * How much virtual time the last doubling of the work took or, in a series of quick doublings,
-   * the quickest one. Comparing only with the last doubling would mistake a steadily rising rate
-   * for exponential growth.
+   * The virtual time that the run last took to double its count of envelopes and events. During a
+   * series of quick doublings, it is the shortest such time, or a steadily rising rate would look
+   * like exponential growth.
    */
   #doublingMs = 0
   #quickDoublings = 0
 
   /**
-   * Returns true if the work is growing exponentially or is very large, at most once per doubling.
+   * Returns true if the count of envelopes and events is growing exponentially or is very large.
+   * Returns true at most once per doubling of that count.
    */
   isAt(events: number, envelopes: number, nowMs: number): boolean {
     const work = envelopes + events / EVENTS_PER_ENVELOPE

@@ -119,7 +119,10 @@ export class TraceChecks {
     })
   }
 
-  /** Adds a warning for each check that has seen no event. Call it before the nodes are closed. */
+  /**
+   * Adds a hint (a non-fatal warning) for each check that has seen no event. Call it before the
+   * nodes are closed.
+   */
   noteUnused(): void {
     for (const check of this.#names) {
       const name = `${check} saw no event`

@@ -61,7 +61,7 @@ function runClusterTest(
     for (const { pid = node.pid, channel } of call.lanes) {
       if (pid === node.pid && channel !== undefined) node.channel(channel).inbox.subscribe()
     }
-    // Subscribe anyway: without a subscriber, envelopes would wait in the inbox.
+    // Subscribe to the inbox even without a protocol, or envelopes would wait in it.
     return node.inbox.subscribe()
   }
   const world = new SimWorld({

@@ -26,7 +26,8 @@ import { EXTRA_MARKS_MAX, renderOrList } from '../checks/marble-difference.ts'
 import { STOPPED } from '../checks/runaway.ts'
 
 /**
- * Maximum number of marks per lane for a busy run whose output is being written into the test file.
+ * Maximum number of marks per lane when a runaway test's output would be written into its file.
+ * Nobody wants a longer lane there.
  */
 const MARKS_MAX = 10_000
 

@@ -56,7 +56,7 @@ export class SimCluster {
   excusesError: ((process: SimProcess, error: unknown) => boolean) | undefined
   /** Returns the handlers for a node's warnings. By default, warnings are discarded. */
   warningsOf: ((pid: Pid) => Partial<Environment>) | undefined
-  /** The clock rate of each node, which persists across restarts. Default: 1. */
+  /** The clock rate with which each process of a node starts, keyed by pid. Default: 1. */
   readonly rates = new Map<Pid, number>()
   /** The `local.storage` of each node. */
   readonly storages = new Map<Pid, Map<string, unknown>>()
@@ -236,7 +236,8 @@ export class SimCluster {
   }
 
   /**
-   * Closes a process's node without emitting trace events, so that `reopen` can replace the node.
+   * Closes a process's node so that `reopen` can replace it. The trace gets no `link` or `closed`
+   * event for that.
    */
   retire({ node, probe }: NodeInstance): Promise<void> {
     probe.onEvent = () => undefined

@@ -94,8 +94,9 @@ export class CallQueue {
   }
 
   /**
-   * Simulates a crash: a random number of queued calls take effect, and the next one takes effect
-   * in part. Nothing from the first sync onward takes effect.
+   * Simulates a crash: a random number of queued calls take effect, and the next one may take
+   * effect in part. Stops at the first sync. If a file's sync has begun, `SimFile.processDied`
+   * decides its outcome.
    */
   interrupt(): void {
     const calls = this.#queue.map(({ call }) => call)

@@ -161,8 +161,8 @@ export class SimDisk {
   }
 
   /**
-   * Flips one durable bit within `possible`. By default, it hits only data that a later sync of the
-   * same file has followed.
+   * Flips one durable bit within `possible`. By default, it spares the bytes that each file's last
+   * sync wrote.
    */
   flip(possible: readonly DiskRange[] = this.#sealedRanges()): void {
     const ranges = possible.map((range) => {

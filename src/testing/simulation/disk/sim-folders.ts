@@ -8,8 +8,8 @@ import type { SimProcess } from '../cluster/sim-process.ts'
 type DiskUser = Pick<SimProcess, 'pid' | 'disk' | 'microtask'>
 
 /**
- * Maps paths to simulated folders. The first path that a node uses gets the root of its disk, which
- * `flip` faults damage. Later paths get the subfolders `1/`, `2/` and so on.
+ * Maps paths to simulated folders. The first path that a node uses gets the root of its disk, the
+ * same folder as `local.disk`. Later paths get the subfolders `1/`, `2/` and so on.
  */
 export class SimFolders {
   readonly #paths = new Map<Pid, string[]>()

@@ -29,7 +29,8 @@ export interface Arrival {
   readonly envelope: Envelope
   readonly to: Pid
   /**
-   * Delivers an envelope to the inbox of the current process with the pid `to`, if there is one.
+   * Delivers an envelope to the inbox of the current process with the pid `to`, if there is one. A
+   * reply is dropped if that process has restarted meanwhile.
    */
   readonly release: (envelope: Envelope) => void
 }
@@ -69,7 +70,10 @@ export class EnvelopeFaults {
    * Whether each fault has found its envelope. Omits probabilistic faults without a message name.
    */
   readonly met = new Map<EnvelopeFault, boolean>()
-  /** The sender and receiver of the latest envelope between two nodes, keyed by message name. */
+  /**
+   * The sender and receiver of the latest envelope, keyed by message name. Ignores envelopes that a
+   * node sends to itself.
+   */
   readonly latest = new Map<string, Pick<Route, 'from' | 'to'>>()
   /** Called for each envelope that arrives from another node, before faults are applied to it. */
   onArrival: ((route: Route) => void) | undefined
@@ -110,7 +114,9 @@ export class EnvelopeFaults {
     else this.#probabilistic.set(key, fault)
   }
 
-  /** The nodes that an `isolate` fault has cut off from all other nodes. */
+  /**
+   * The nodes that an `isolate` fault has cut off from the rest. They can still reach each other.
+   */
   get isolated(): readonly Pid[] {
     return this.#isolated
   }

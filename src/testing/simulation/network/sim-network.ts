@@ -12,7 +12,10 @@ import {
   type SimListener,
 } from './sim-connection.ts'
 
-/** A connection breaks after this long without a frame, as it would with ZMTP heartbeats. */
+/**
+ * A connection that is blocked, or whose process is paused, breaks after this long without a frame,
+ * as it would with ZMTP heartbeats.
+ */
 const SILENCE_TIMEOUT_MS = 6_000
 
 /** Connects the transports of all processes of a world. */

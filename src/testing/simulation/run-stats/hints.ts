@@ -8,7 +8,7 @@
 import type { ExploreWarning } from './counts.ts'
 
 /**
- * The suspicions (tentative warnings) by key, each with the first seed that raised it. A cleared
+ * The suspicions (tentative hints) by key, each with the first seed that raised it. A cleared
  * suspicion is undefined.
  */
 export type Suspicions = ReadonlyMap<string, Suspicion | undefined>
@@ -23,7 +23,7 @@ interface Suspicion extends ExploreWarning {
  */
 const SUSPICIONS_MAX = 2_000
 
-/** Collects the suspicions of one run: tentative warnings that any run can still clear. */
+/** Collects the suspicions of one run: tentative hints that any run can still clear. */
 export class RunSuspicions {
   readonly all = new Map<string, Suspicion | undefined>()
   readonly #seed: number
@@ -32,7 +32,7 @@ export class RunSuspicions {
     this.#seed = seed
   }
 
-  /** Raises a tentative warning, unless this run has already raised or cleared the same `key`. */
+  /** Raises a tentative hint, unless this run has already raised or cleared the same `key`. */
   raise(key: string, describe: () => ExploreWarning): void {
     if (!this.all.has(key)) this.all.set(key, { ...describe(), seed: this.#seed })
   }

@@ -38,7 +38,7 @@ export class RunHints {
     this.#watchedDead.add(pid)
   }
 
-  /** Warns that the test expects outputs, but has no protocol to emit them. */
+  /** Adds a hint that the test expects outputs, but has no protocol to emit them. */
   lacksProtocol(): void {
     const remedy = 'Give the test a protocol, or watch the inbox instead'
     this.#runStats.hint('no protocol', 'the test watches outputs, but nothing can emit any', remedy)

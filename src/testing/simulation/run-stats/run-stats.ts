@@ -40,10 +40,11 @@ export class RunStats implements HandlerObserver {
   readonly counts: Counts = new Map()
   /** The first occurrence of each mistake in the application, keyed by the mistake's name. */
   readonly mistakes = new Map<string, ExploreWarning>()
-  /** Tentative warnings. Those that no run clears are shown as hints. */
+  /** Tentative hints about the test. A hint is shown only if no run clears it. */
   readonly suspicions: RunSuspicions
   /**
-   * The first error of each handler and fake method. It explains why one of them never succeeded.
+   * The first error of each handler and fake method. The report quotes it if that handler or method
+   * never succeeded.
    */
   readonly firstErrors: RunSuspicions
   /** The names of the mistakes that the test makes on purpose, which are not reported. */
@@ -109,7 +110,7 @@ export class RunStats implements HandlerObserver {
   }
 
   /**
-   * Records that a fake's method succeeded, which clears the warning that `statement` always fails.
+   * Records that a fake's method succeeded, which clears the hint that `statement` always fails.
    */
   succeeded(method: string, statement: string | undefined): void {
     if (statement !== undefined) this.suspicions.clear(`${method} ${statement}`)
@@ -195,7 +196,7 @@ export class RunStats implements HandlerObserver {
   }
 
   /**
-   * Emits the hidden mistakes and the hints as process warnings.
+   * Emits the hints, and the mistakes recorded by `noteHidden`, as process warnings.
    *
    * @param hints which hints to show. Use `certain` for an aborted run, which cannot prove that
    *   something never happens

@@ -7,14 +7,17 @@ import { fileURLToPath } from 'node:url'
 
 const FRAMES_MAX = 40
 /**
- * The number of stack frames that identify a call site. Two distinguish the callers of a helper.
+ * The number of stack frames that identify a call site. With two, each caller of a shared helper
+ * counts as a separate site.
  */
 const SITE_FRAMES = 2
 
 /**
- * The substrings that mark a stack frame as this library's, whose calls are allowed. A bundle has
- * no library folder, and there only the promise of `close()` needs to be recognised. Paths use
- * forward slashes, because on Windows Node.js prints backslashes but Vitest does not.
+ * The substrings that identify this library's own stack frames, whose calls are allowed.
+ *
+ * They are the library's folder, and the name of the function that creates the promise of
+ * `close()`. That name is enough if the library is bundled, and so has no folder. Paths are
+ * normalised to forward slashes, because on Windows Node.js prints backslashes but Vitest does not.
  */
 const OWN = [
   CLOSE_PROMISE,

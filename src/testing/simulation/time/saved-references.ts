@@ -26,8 +26,8 @@ const ORIGINAL = Symbol.for('rx-cluster.original')
 const targets = new Map<string, Target>()
 
 /**
- * The packages known to have loaded before the wrappers were installed, and so to hold the
- * originals.
+ * The packages known to have saved the original functions, because they loaded before the wrappers
+ * were installed.
  */
 export const loadedTooEarly = new Set<string>()
 

@@ -78,7 +78,7 @@ export class SimFakes {
   readonly #handles = new WeakMap<object, object>()
   readonly #injected = new WeakSet<object>()
   readonly #hangUps = new WeakSet<object>()
-  /** The callbacks that were passed to the fake method that is currently running. */
+  /** The callbacks that were passed to the fake method that is on the call stack. */
   #atHand: ReadonlySet<AnyFunction> | undefined
 
   constructor(world: SimWorld, tasks: NativeTasks) {
@@ -97,8 +97,8 @@ export class SimFakes {
   }
 
   /**
-   * Warns that a fake could not be created, because the caller would mistake that for a failed
-   * call.
+   * Adds a hint that a fake could not be created, because the caller would mistake that for a
+   * failed call.
    */
   noteBroken(fake: string, error: unknown): void {
     const name = `${fake} cannot be created`
@@ -207,7 +207,8 @@ export class SimFakes {
         this.#tasks.as('fake', () => this.#run(() => effect(...sent), callbacks, onResult, onError))
       this.#pass(call, 'call', (hasFailed) => {
         if (hasFailed) process.run(fail('failed'))
-        // Wait while the process is paused, because the method may invoke a callback synchronously.
+        // Defer a call with callbacks while its process is paused, because the method may invoke
+        // one synchronously.
         else if (callbacks.size > 0) process.run(takeEffect)
         else if (process.alive) takeEffect()
       })
@@ -304,7 +305,7 @@ export class SimFakes {
     const { process, settings, name } = call
     const received = this.#toProcess(call, args)
     const run = (): unknown => Reflect.apply(callback, holder, received)
-    // Run the callback immediately if its method is still running, as for a predicate or a
+    // Run the callback immediately if the method invokes it synchronously, as for a predicate or a
     // transaction body.
     if (this.#atHand?.has(callback) === true) {
       const result = process.runAs(run)
