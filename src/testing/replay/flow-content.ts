@@ -66,8 +66,8 @@ export class PacketReader {
 }
 
 /**
- * Compares the recorded and replayed sends to one peer. @returns the envelopes whose content
- * differs
+ * Compares the recorded and replayed sends to one peer.
+ * @returns the envelopes whose content differs
  */
 export function compareFlow(
   recording: Recording,
