@@ -10,7 +10,10 @@ import { type Runs, finish } from './shared/runs.ts'
 import { trySeeds } from './search/try-seeds.ts'
 
 let loading: Promise<Scenario> | undefined
-/** Reruns this thread's first seed to check determinism. Each thread has its own module state. */
+/**
+ * In an async scenario, reruns this thread's first seed to check determinism. Each thread has its
+ * own module state.
+ */
 let repeat: ((when: string) => Runs<void>) | undefined
 
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin

@@ -145,8 +145,8 @@ export class NodeTime {
 }
 
 /**
- * Drains `asapScheduler`. Inside `run`, it waits for a `flush`, but none follows the close.
- * Leftover work would block that scheduler for the rest of the process.
+ * Drains `asapScheduler`. Inside `run`, that scheduler waits for a `flush`, but none follows the
+ * closing of the nodes. Leftover work would block it for the rest of the process.
  */
 function finishAsapWork(): void {
   const { actions } = asapScheduler

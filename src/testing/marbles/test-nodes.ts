@@ -180,7 +180,10 @@ function aroundFlush(
   // added to it.
   scheduler.assertDeepEqual = (actual: unknown[], expected) =>
     assertDeepEqual.call(scheduler, [...actual], expected)
-  /** Arranges to close the nodes when `run` ends. @returns whether `run` is in progress */
+  /**
+   * Arranges to close the nodes when `run` ends.
+   * @returns whether `run` is in progress
+   */
   const endWithRun = (): boolean => {
     if (Reflect.get(scheduler, 'runMode') !== true) return false
     if (isHooked) return true

@@ -133,9 +133,9 @@ export class RaftInvariants {
   }
 
   /**
-   * Allows entry 1 to be rewritten if no replica has it. That entry is written without an election,
-   * so a replica that crashes while bootstrapping the group writes a different one in the same
-   * term.
+   * Allows entry 1 to be rewritten if no replica has it. That entry bootstraps the group without an
+   * election. A replica that crashes before the entry is durable therefore writes a different one
+   * in the same term.
    */
   #forgetUnsavedFounding(before: DiskModel): void {
     const isSaved = ({ terms }: DiskModel): boolean => terms.length > 1
@@ -297,8 +297,8 @@ export class RaftInvariants {
   }
 
   /**
-   * Checks a change of voters: only one at a time, and only after the leader has committed an entry
-   * of its own term.
+   * Checks a change of voters. The leader must have committed the previous change, and an entry of
+   * its own term.
    */
   #checkChange(raft: Raft, index: Index, membership: Membership): void {
     const { pid, log, commitIndex, term, role } = raft

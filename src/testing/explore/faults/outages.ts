@@ -7,8 +7,8 @@ import type { Scenario } from '../scenario.ts'
 const OF_ONE_NODE: ReadonlySet<string> = new Set(['crash', 'power-off', 'pause', 'disk', 'skew'])
 
 /**
- * Tracks which nodes have crashed and not yet recovered. It vetoes faults at run time, so shrunk
- * plans obey the limits too.
+ * Tracks which nodes have crashed and not yet recovered. This class vetoes faults at run time, so
+ * shrunk plans obey `maxDown` and `spared` too.
  */
 export class Outages {
   readonly #max: number

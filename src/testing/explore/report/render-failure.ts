@@ -42,8 +42,8 @@ export function renderFailure(
   waiting?: WaitingTime,
 ): string {
   const story = storyOf(plan, history.events, trace, violation.atMs)
-  // For a final-state check, keep the start of a long diagram: in a shrunk plan, the cause comes
-  // early.
+  // For a final-state check, keep the start of a diagram with too many steps: in a shrunk plan, the
+  // cause comes early.
   const isFinal =
     violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
   const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal, waiting)

@@ -1,4 +1,4 @@
-/** Chooses which moments (distinct milliseconds) of a long failure are drawn. */
+/** Chooses which moments (distinct milliseconds) to draw if a failure has too many events. */
 import { type Step, isCause } from './story.ts'
 
 /** Number of distinct milliseconds to keep after each fault or command, to show its effect. */

@@ -160,7 +160,10 @@ function isDrawnWith(
   return (event) => given.has(event) || event.type === 'peers' || isLostCopy(event)
 }
 
-/** Returns whether a step is a fault or a command, which even a shortened diagram must show. */
+/**
+ * Returns whether a step is a fault or a command, which even a shortened diagram must show. An
+ * envelope lost to an isolation is neither.
+ */
 export function isCause(step: Step): boolean {
   return step.kind === 'hit'
     ? fateOf(step.fault) !== 'lost'

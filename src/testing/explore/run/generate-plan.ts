@@ -24,7 +24,7 @@ const EXPONENTIAL_MS_MAX = 30
  * few to tens of milliseconds.
  *
  * Both are needed. With a 1 ms delay, many race windows are only 1 ms wide. With long delays,
- * little happens between two faults. The delay is never always 0, because a correct protocol that
+ * little happens between two faults. A constant delay of 0 is never picked: a correct protocol that
  * always answers at once would stop virtual time.
  */
 function baseDelay(random: Random): Delay | undefined {
@@ -64,8 +64,8 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const peers = min + Math.floor(random() * (max - min + 1))
   const healedMs = Math.max(0, untilMs - (scenario.recoveryMs ?? Math.ceil(untilMs / 3)))
   const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
-  // Prefer a constant network delay with targeted faults. They add their own delays, and are easier
-  // to time on a steady network.
+  // With `envelopeFaults`, prefer a constant network delay. Those faults add their own delays, and
+  // are easier to time on a steady network.
   const hasRounds = isInRounds(scenario, seed)
   const isOnlyTargeted = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
   const isSteady =
@@ -145,8 +145,8 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
 
 /**
  * Generates a plan for shrinking, with only targeted faults, a steady network and earlier commands.
- * A failure with several elections otherwise shrinks badly, because any change moves their
- * timeouts.
+ * New plans are needed because a failure with several elections shrinks badly: any change moves
+ * their timeouts.
  * @param isCutShort ends the run when the fault period ends
  */
 export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: boolean): Plan {

@@ -80,8 +80,8 @@ export interface PlanRunOptions {
   /** Names of outputs that are hidden from the checks; see `outputName`. */
   readonly hiddenOutputs?: ReadonlySet<string>
   /**
-   * Runs until the last `eventually` deadline, even if all checks already hold. Saved plans rely on
-   * this.
+   * Whether to run until the last `eventually` deadline, even if all checks already hold. Saved
+   * plans rely on this.
    */
   readonly isReplay?: boolean
 }

@@ -186,7 +186,7 @@ export class RunCoverage {
     else if (event.type === 'paused') this.#situations.add('pause')
     else if (event.type === 'timer') this.commanded(event.pid)
     else if (event.type === 'started' && !event.isReopened) {
-      // Every `started` event is a restart, because the trace begins after the first starts.
+      // Count this as a restart, because the trace begins after the first starts.
       this.#situations.add('restart')
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {
@@ -208,7 +208,7 @@ export class RunCoverage {
   #separated({ atMs, fault }: TraceEventOf<'fault'>): void {
     this.#situations.add('partition')
     // Ignore cuts at time 0, which only delay the first connection (`processFaults`). Also ignore
-    // an `isolate` fault here: it sets the flag once it drops an envelope.
+    // an `isolate` fault here: it sets `#isInterrupted` once it drops an envelope.
     this.#isInterrupted ||= fault.startsWith('partition') || (fault.startsWith('cut') && atMs > 0)
   }
 

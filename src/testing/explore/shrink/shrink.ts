@@ -82,8 +82,8 @@ export interface ShrinkResult {
   /** Whether the `seconds` limit ended a shrinking stage early. */
   readonly isOutOfTime: boolean
   /**
-   * The limit that ended a stage early, such as `runs: 2000`. Set only if the failure is still
-   * long.
+   * The limit that ended a stage early, such as `runs: 2000`. Set only if the failure still has too
+   * many events to fit on a screen.
    */
   readonly spentBudget?: string | undefined
   /** The error that has ended shrinking early. */
@@ -118,8 +118,8 @@ const STAGE_ENDS = { patterns: 0.1, starts: 0.25, search: 0.8, polish: 0.92, out
 /** Maximum number of events in a diagram that fits on one screen. */
 const READABLE_EVENTS = 60
 /**
- * The fraction of `seconds` after which a failure of over twice `READABLE_EVENTS` moves on to
- * schedule shrinking.
+ * The fraction of `seconds` after which a failure with over twice `READABLE_EVENTS` events moves on
+ * to schedule shrinking.
  */
 const SCHEDULE_START = 0.35
 
@@ -149,13 +149,19 @@ class Shrinker {
   #endPart = Infinity
   #isOutOfTime = false
   #isOutOfRuns = false
-  /** Whether schedule shrinking is still to come, if the failure stays long. */
+  /**
+   * Whether schedule shrinking is still to come. That stage runs only if the failure keeps over
+   * `READABLE_EVENTS` events.
+   */
   #awaitsSchedule = false
   #fewestEvents = Infinity
   /** The failure with the lowest `cost` so far. It is the result if shrinking throws. */
   #cheapest: FailingRun | undefined
   readonly #cache = new Map<string, FailingRun | undefined>()
-  /** Patterns of the outputs without which the check would not fail. Undefined until determined. */
+  /**
+   * The patterns (JSON with all numbers zeroed) of the outputs that the violation needs. Undefined
+   * until determined.
+   */
   #patterns: ReadonlySet<string> | undefined
   /**
    * The original run, if the checks may depend on liveness or the final state. `isFair` compares
@@ -163,8 +169,8 @@ class Shrinker {
    */
   #original: PlanOutcome | undefined
   /**
-   * Minimum number of commands to keep. Set if a final-state check also fails without commands, and
-   * so may expect them all.
+   * Minimum number of commands to keep. Set if a liveness or final-state check also fails without
+   * commands, and so may expect them all.
    */
   #commandCount: number | undefined
 
@@ -249,7 +255,9 @@ class Shrinker {
     return eventsOf(smaller) < eventsOf(result) ? smaller : { ...result, runs: this.#runs }
   }
 
-  /** Builds the result, whose causal history covers only the outputs that the violation needs. */
+  /**
+   * Builds the result. Its causal history is traced back from the outputs that the violation needs.
+   */
   *#finish(best: FailingRun): Runs<ShrinkResult> {
     this.#endBy(STAGE_ENDS.outputs)
     return this.#resultOf(best, yield* this.#neededOutputs(best))

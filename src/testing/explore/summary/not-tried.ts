@@ -59,7 +59,10 @@ function remedyFor(scenario: Scenario): string {
     : 'set faults.everyMs to a tenth of untilMs'
 }
 
-/** Returns whether a run averages at least ten faults, as the manual recommends. */
+/**
+ * Returns whether the mean gap between faults is at most a tenth of `untilMs`, as the manual
+ * recommends.
+ */
 function hasAdvisedRate({ faults, untilMs }: Scenario): boolean {
   const { everyMs = DEFAULT_EVERY_MS } = faults || {}
   return everyMs <= untilMs / 10

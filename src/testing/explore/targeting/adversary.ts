@@ -39,9 +39,9 @@ const CALM_SENDS = 6
 const RESTART_MS = 1
 const HOLD_MS_MAX = 1_000
 /**
- * Number of parts of the fault period, if the protocol sends heartbeats. The partial partition of
- * `hasBridge` applies only in every second part. With four parts, a run of a few seconds has time
- * for an election in each.
+ * Number of parts of the fault period in a `hasBridge` seed, if the protocol sends heartbeats. The
+ * partition applies only in every second part. With four parts, a run of a few seconds has time for
+ * an election in each.
  */
 const BRIDGE_PARTS = 4
 
@@ -202,8 +202,8 @@ class Adversary {
     else if (isMissed || this.#isAcrossBridge(route) || interception.chance(ofName.withhold))
       this.#withhold(interception)
     else if (fate?.isStalled || isAnswerStalled) this.#hold(interception, 'delay', 'after-round')
-    // If the receiver is about to be crashed or paused, usually delay the envelope so that it
-    // arrives after the restart.
+    // If the receiver is about to be crashed or paused, usually delay the envelope until a quick
+    // restart would be over.
     else this.#letPass(interception, victim === to && this.#random() < 0.75 ? RESTART_MS + 2 : 0)
     if (victim !== undefined) this.#strike(interception, victim)
     return hits.map(({ fault }) => fault)
@@ -290,9 +290,9 @@ class Adversary {
   }
 
   /**
-   * Returns whether the partial partition of `hasBridge` and all other envelope faults are
-   * suspended, so that all nodes catch up with the leader. A node that is partitioned from the
-   * start lacks the leader's entries, and wins no election.
+   * Returns whether the partition of a `hasBridge` seed and its other envelope faults are
+   * suspended, so that all nodes catch up with the leader. Otherwise, a node that is partitioned
+   * from the start would lack the leader's entries, and win no election.
    */
   #isSettling(): boolean {
     const part = Math.floor((BRIDGE_PARTS * this.#world.nowMs) / this.#endMs)
@@ -333,8 +333,8 @@ class Adversary {
       (!canDelay || (release === 'timed' && this.#random() < 0.1))
     if (swaps) return void add('reorder')
     if (!this.#allowed.has(action)) return
-    // Deliver a duplicate at once unless reordering is allowed, because a late copy is out of
-    // order.
+    // Deliver a duplicate at once if neither `delay` nor `reorder` is allowed, because a late copy
+    // is out of order.
     if (release === 'at-once' || (!canDelay && !this.#allowed.has('reorder')))
       return void add(action)
     if (release === 'timed') {

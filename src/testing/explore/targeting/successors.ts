@@ -46,8 +46,8 @@ export function targetSuccessors(
   let leader: Pid | undefined
   let fromMs = aWhileMs() / 2
   /**
-   * Whether all messages so far had only primitive fields. Log entries may then be in such fields,
-   * so any non-repeated message triggers an isolation.
+   * Whether no message so far had a non-empty list or object. Log entries may then be in primitive
+   * fields, so any non-repeated message can trigger an isolation.
    */
   let isFlat = true
   world.trace.subscribe((event) => {

@@ -62,11 +62,14 @@ export interface Tactics {
    */
   readonly strikesSender: number
   /**
-   * Whether crashes and pauses hit only the node that bridges the partition, so that the nodes on
-   * both sides finish their rounds.
+   * Whether the crashes and pauses from `strike` hit only the node that bridges the partition, so
+   * that the nodes on both sides finish their rounds.
    */
   readonly strikesBridgeOnly: boolean
-  /** Probability that a process stays down or paused for long, rather than restarting at once. */
+  /**
+   * Probability that a process hit by `strike` or `interrupt` stays down or paused for long, rather
+   * than restarting at once.
+   */
   readonly outage: number
   /** Probability that `withhold` or `strike` is enabled for a given message name. */
   readonly names: number
@@ -87,8 +90,8 @@ export interface Tactics {
 
 /** The fault styles, each with its fraction of the seeds. */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[] = [
-  // Bridge: two majorities share one node, which restarts after replying, or whose replies are
-  // duplicated.
+  // In the "Bridge" style, two majorities share one node, which restarts after replying, or whose
+  // replies are duplicated.
   [
     0.24,
     (oneOf) => ({
@@ -109,7 +112,8 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       undampedMax: 256,
     }),
   ],
-  // Stall: a round stops halfway, and continues after a competing round with another majority.
+  // In the "Stall" style, a round stops halfway, and continues after a competing round with another
+  // majority.
   [
     0.22,
     (oneOf) => ({
@@ -120,9 +124,10 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       gap: 40,
     }),
   ],
-  // Trickle: a message reaches only a minority, which later majorities may or may not include.
+  // In the "Trickle" style, a message reaches only a minority, which later majorities may or may
+  // not include.
   [0.12, (oneOf) => ({ trickle: oneOf(0.3, 0.6), cut: 1, drop: oneOf(0.7, 1) })],
-  // Replay: old messages are delivered again, in a later round or after a restart.
+  // In the "Replay" style, old messages are delivered again, in a later round or after a restart.
   [
     0.14,
     (oneOf) => ({
@@ -133,7 +138,8 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       crowd: 0,
     }),
   ],
-  // Interrupt: a node fails with its work half done, and returns after the others have moved on.
+  // In the "Interrupt" style, a node fails with its work half done, and returns after the others
+  // have moved on.
   [
     0.15,
     (oneOf) => ({
@@ -144,7 +150,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       hasRivals: oneOf(true, false),
     }),
   ],
-  // Mixed: a little of every kind of fault.
+  // The "Mixed" style has a little of every kind of fault.
   [
     0.13,
     (oneOf) => ({

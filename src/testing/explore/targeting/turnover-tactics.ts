@@ -61,20 +61,21 @@ export interface TurnoverTactics {
  * The turnover styles, each with its fraction of the seeds. The remaining seeds have no turnover.
  */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<TurnoverTactics>])[] = [
-  // Turnover: isolate each leader while few or no followers have its entries.
+  // The "Turnover" style isolates each leader while few or no followers have its entries.
   [0.14, (oneOf) => ({ payload: oneOf(0.5, 1, 1) })],
-  // Echo: isolate each leader, and when it returns, deliver the replies from its earlier term.
+  // The "Echo" style isolates each leader. When that leader returns, it gets the replies from its
+  // earlier term.
   [0.14, (oneOf) => ({ payload: 1, echo: 1, forget: oneOf(0, 0.5, 0.5), startsIsolated: true })],
-  // Depose: isolate a leader after its work is acknowledged, so it long believes that it still
-  // leads.
+  // The "Depose" style isolates a leader for a long time after its work is acknowledged. The node
+  // believes that it still leads.
   [
     0.09,
     (oneOf) => ({ payload: 1, kinds: oneOf(0, 0.3), moments: ['answered'], restart: 0, dwell: 1 }),
   ],
-  // Fatal kinds: isolate the senders of random kinds of messages, since it is unknown which kinds
-  // matter.
+  // The "Fatal kinds" style isolates the senders of random kinds of messages, since it is unknown
+  // which kinds matter.
   [0.09, (oneOf) => ({ payload: oneOf(0, 0.5), kinds: oneOf(0.2, 0.4), echo: oneOf(0, 0, 1) })],
-  // Forget: restart a node just after a send, and isolate the receiver.
+  // The "Forget" style restarts a node just after a send, and isolates the receiver.
   [
     0.1,
     (oneOf) => ({

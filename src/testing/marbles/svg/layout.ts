@@ -106,7 +106,7 @@ function isClusterTest(lanes: readonly MarbleLane[]): boolean {
   )
 }
 
-/** Hides a network lane without faults, which only sets the duration of the test. */
+/** Returns false for a network lane without faults, which only sets the duration of the test. */
 function isShown({ faults }: LaneRow): boolean {
   return faults === undefined || faults.length > 0
 }

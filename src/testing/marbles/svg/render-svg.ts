@@ -261,7 +261,10 @@ function renderNodePanels(lanes: readonly PlacedRow[], tipX: number): readonly s
   })
 }
 
-/** Returns the bands during which the lane's process is down. The lane's line has gaps there. */
+/**
+ * Returns the bands during which the lane's process is down or paused. The lane's line has gaps
+ * there.
+ */
 function outagesOf({ row }: PlacedRow, bands: readonly FaultBand[]): readonly FaultBand[] {
   return bands.filter(({ span }) => {
     return span.style === 'dead' && row.pid !== undefined && span.pids.includes(row.pid)
