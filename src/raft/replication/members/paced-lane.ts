@@ -257,7 +257,7 @@ export class PacedLane {
     const coveredBytes = this.#untrackedBytes + bytes
     const isDue =
       this.#roundTrips.length < 2 || nowMs >= this.#measuredMs + this.#ms('measureEvery')
-    // If a message cannot be split, the whole message serves as the probe.
+    // While probing, accept a probe of any size, because `#flush` cannot split every message.
     const isProbe = this.#receipts === 0 && (this.#isProbing || (isDue && bytes < SMALL_BYTES))
     if (!isProbe && !isPiece && coveredBytes < this.#windowBytes / 4) {
       this.#untrackedBytes = coveredBytes

@@ -28,7 +28,8 @@ export const EMPTY_LEASE_MS = 600_000
 interface Lease {
   readonly ttlMs: number
   /**
-   * Whether the lease was granted for the `ttlMs` of a write. Always false below store version 4.
+   * Whether the lease ends early if it has no key and goes `EMPTY_LEASE_MS` without a renewal. It
+   * is set for the leases of writes with `ttlMs`. Always false below store version 4.
    */
   readonly endsWhenEmpty: boolean
   /**
