@@ -21,7 +21,7 @@ const address = { host: '127.0.0.1', port, portCount: 8 }
 const node = await joinCluster({ cluster: 'board', ...address, maxStallMs: 300_000 })
 const visit = visitsOf(node)
 
-// Ignore the dead letters of a killed instance, because its successor fetches those messages.
+// Ignore the dead letters for a killed instance, because its successor fetches those messages.
 node.deadLetters.subscribe(({ reason }) => {
   if (!reason.startsWith('peer-')) console.warn(`lost: ${reason}`)
 })

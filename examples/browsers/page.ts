@@ -9,7 +9,7 @@ export function linesFrom(url: string): Observable<Line> {
     return () => source.close()
   }).pipe(
     retry({ delay: 1_000 }),
-    // Drop the duplicates after a reconnection. A line without an id is never sent again.
+    // Drop duplicates after a reconnection. A line that is not retained has no id, and comes once.
     distinct((line) => line.id ?? line),
   )
 }

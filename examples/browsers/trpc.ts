@@ -10,7 +10,7 @@ type Context = { node: ClusterNode; rooms: readonly string[]; hangUp: () => void
 
 const UNREAD_VALUES_MAX = 1_000
 
-/** Iterates over `source`, and disconnects a reader that is too far behind. */
+/** Iterates over `source`. Disconnects a reader that is too far behind, so that it reconnects. */
 function iterableOf<T>(
   source: Observable<T>,
   hangUp: () => void,

@@ -36,7 +36,8 @@ async function runNode(pid: number, configJson: string, user: string, room: stri
   )
   const greeted = firstValueFrom(lines)
 
-  // Listen before going online, so that a node that sees this user also knows of the listener.
+  // Listen before going online. A node's announcements arrive in order, so any node that sees this
+  // user also knows of the listener.
   const online = of({ room }).pipe(track(node, Online, user))
   online.subscribe()
 

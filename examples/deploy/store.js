@@ -32,7 +32,7 @@ const server = createServer(({ url }, response) => {
     response.setHeader('content-type', 'text/plain; version=0.0.4; charset=utf-8')
     response.end(metricsText(node))
   } else if (url === '/livez' || url === '/readyz') {
-    // A replica is ready if it has a leader. `min: 0` ignores the links to the store's clients.
+    // A replica needs a leader to be ready. `min: 0` ignores the links to the store's clients.
     const state = health(node, { min: 0 })
     response.statusCode = url === '/livez' || state.ready ? 200 : 503
     response.setHeader('content-type', 'application/json').end(JSON.stringify(state))

@@ -27,7 +27,7 @@ const SYSTEM = { random: Math.random, scheduler: rx.asyncScheduler as rx.Schedul
 export function elect(mailbox: Mailbox, { everyMs = 100, timeoutMs = 300 } = {}, system = SYSTEM) {
   const { scheduler } = system
   return rx.defer((): rx.Observable<ElectionState> => {
-    // The newest term that this node knows. It has already voted in that term.
+    // The newest term that this node knows. The node has already voted in that term.
     let term = 0
     const withoutLeader = (): ElectionState => ({ leader: undefined, term })
 

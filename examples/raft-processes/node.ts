@@ -42,7 +42,7 @@ function onCommitted(index: number, term: number, command: unknown): void {
   }
 }
 
-/** Proposes the numbers that are not applied yet. After a new leader, some are in the log twice. */
+/** Proposes the numbers not applied yet. After a leader change, some are in the log twice. */
 function proposeMore(): void {
   while (lastProposed < Math.min(Number(total), applied.size + WINDOW)) {
     lastProposed += 1

@@ -95,8 +95,9 @@ async function requireFree(bind: string): Promise<void> {
 }
 
 /**
- * Returns whether a client's endpoint is this host. A wildcard bind succeeds anywhere, but replies
- * go to the endpoint.
+ * Returns whether a client's endpoint has this machine's host name. Such clients are tried first: a
+ * client that binds to all interfaces can start on any machine, but replies go to the machine in
+ * its endpoint.
  */
 function namesThisHost({ endpoint }: Peer): boolean {
   return /\/\/([^.:]+)/.exec(endpoint)?.[1] === hostname().split('.')[0]

@@ -11,8 +11,8 @@ import type { NodeStatus } from '../status/node-status.ts'
 export const SAMPLE_MS = 250
 
 /**
- * A sampled envelope, or a call's error inside one. `headers`, `body` and `error` need the
- * `payloads` option.
+ * A sample of one envelope, or of the error that a failed call has sent or received. `headers`,
+ * `body` and `error` are included only with the `payloads` option.
  */
 export interface EnvelopeSample {
   readonly type: 'sent' | 'received' | 'dead'

@@ -27,7 +27,8 @@ const BODY_BYTES_MAX = 16 * 1024
 type Fields = Omit<EnvelopeSample, 'ageMs' | 'channel'>
 
 /**
- * Samples a node's envelopes while subscribed. A node supports only one subscription, so share it.
+ * Samples a node's envelopes while subscribed. Only one such subscription per node works at a time,
+ * so share the result.
  */
 export function sampleEnvelopes(watched: WatchedNode): Observable<EnvelopeSample> {
   const envelopes = defer(() => {

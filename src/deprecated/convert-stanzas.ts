@@ -1,4 +1,7 @@
-/** Converts between marble tests and stanzas, their former shape. */
+/**
+ * Converts between marble tests and stanzas, which are the deprecated representation of marble
+ * tests.
+ */
 import type { MarbleCommand, MarbleRunner } from '../testing/marbles/command.ts'
 import type { MarbleContext } from '../testing/marbles/context.ts'
 import type { LocatedMarbleTest, MarblePart, MarbleTest } from '../testing/marbles/marble-test.ts'
@@ -72,7 +75,8 @@ function benchOf(context: MarbleContext): Bench {
 }
 
 /**
- * Translates a cluster test's former syntax: `tellN` lanes, the `delete` action, and limit names.
+ * Translates deprecated syntax in a cluster test: `tellN` lanes, the `delete` action, and old limit
+ * names.
  */
 export function currentClusterWords(stanza: Stanza): Stanza {
   const { command, given } = stanza

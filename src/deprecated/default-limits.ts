@@ -1,4 +1,4 @@
-/** The default limits, readable under their former names too. */
+/** The default limits, which can also be read under their deprecated names. */
 import { DEFAULT_LIMITS as CURRENT, type Limits } from '../common/model/limits.ts'
 import {
   type FormerLimits,

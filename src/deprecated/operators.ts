@@ -1,4 +1,4 @@
-/** Operators under their former names and signatures. */
+/** Deprecated operator names and signatures, kept for backward compatibility. */
 import type {
   GroupedObservable,
   Observable,

@@ -1,4 +1,4 @@
-/** The former functions for marble tests. */
+/** Deprecated functions for marble tests, kept for backward compatibility. */
 import { isRecord } from '../node/config/strict-object.ts'
 import { type Rule, checkArgument } from '../common/model/check-arguments.ts'
 import { MarbleTestError } from '../testing/marbles/marble-test.ts'

@@ -1,4 +1,4 @@
-/** The former types of `rx-cluster/testing`. */
+/** Deprecated types that `rx-cluster/testing` still exports for backward compatibility. */
 import type { ExploreFailure, FailureSize } from '../testing/explore/failure.ts'
 import type { PlanRun } from '../testing/explore/run/run-plan.ts'
 import type { PlanCommand } from '../testing/explore/shared/plan.ts'

@@ -1,4 +1,4 @@
-/** The former types of `rx-cluster`. */
+/** Deprecated types that `rx-cluster` still exports for backward compatibility. */
 import type { ComputedAddresses } from '../node/config/config.ts'
 import type { Counters } from '../common/model/stats.ts'
 import type { RejectedMessage } from '../operators/decode-message.ts'

@@ -143,8 +143,8 @@ const end = guarded((message: OperationMessage<object>): void => {
 })
 
 /**
- * Starts a store call's span, only inside a recording span. It is not made active, because calls
- * share their requests.
+ * Starts a store call's span, but only inside a recording span. The new span is not made active,
+ * because one request to the store can serve several calls.
  */
 const startStoreCall = guarded((message: StoreCallMessage): void => {
   const found = nodeTracers.get(keyOf(message.mailbox))

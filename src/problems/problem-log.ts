@@ -10,8 +10,8 @@ const FLAPPING_TIMES = 3
 interface Known extends DatedProblem {
   readonly times: number
   /**
-   * When the first and the latest occurrence were seen. `sinceMs` may be the same for all
-   * occurrences.
+   * When the first and the latest occurrence were seen. `sinceMs` cannot replace these, because it
+   * may be the same for all occurrences.
    */
   readonly firstMs: number
   readonly lastMs: number

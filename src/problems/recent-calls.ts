@@ -34,7 +34,8 @@ export interface NodeCalls extends CallName {
   readonly stuckMs: number
   readonly waitingMs: number
   /**
-   * Whether handlers whose callers have left held all concurrency slots in the last two statuses.
+   * Whether, in the last two statuses, every concurrency slot was taken by an abandoned handler:
+   * one that keeps running after its caller has left.
    */
   readonly isHung: boolean
 }

@@ -9,7 +9,10 @@ import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { KnownServers } from './known-servers.ts'
 
-/** How long to wait for a link to recover. After a reset, TLS on a busy host takes up to 0.8 s. */
+/**
+ * How long to wait for a link to recover. After a reset, a TLS link on a busy host takes up to 0.8
+ * s to reconnect.
+ */
 const BREAK_MS = 1_000
 
 /** Forgets the servers of a node once its link has been down for `BREAK_MS`, or it has left. */

@@ -207,7 +207,8 @@ export class NamespaceAdapter extends Base implements Member {
     data: object,
     { timeoutMs, onResponse, onEnded }: RequestOptions,
   ): void {
-    // If a lost server's client count is missing, Socket.IO waits for its timeout anyway.
+    // Keep waiting for a lost server in a broadcast: without that server's client count, Socket.IO
+    // waits for its timeout anyway.
     const outlastsLoss = type === base.MessageType.BROADCAST
     // List the fields: a spread followed by more fields would make a request 10% slower.
     const spec = {

@@ -39,7 +39,10 @@ export class CallReports {
   }
 }
 
-/** Maps each provider with limited concurrency to whether abandoned handlers hold all its slots. */
+/**
+ * Maps each provider with limited concurrency to whether all its slots are taken by abandoned
+ * handlers, which keep running after their callers have left.
+ */
 export function hungProviders(flow: Flow | undefined): Map<CallMeter, boolean> {
   const hung = new Map<CallMeter, boolean>()
   for (const { meter, slots } of flow?.providers.services ?? []) {

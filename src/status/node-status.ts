@@ -63,7 +63,10 @@ export interface CallReport extends Pick<
    */
   readonly stuckMs?: number
   readonly waitingMs?: number
-  /** Whether handlers whose callers have left hold all of the provider's concurrency slots. */
+  /**
+   * Whether every concurrency slot of the provider is taken by an abandoned handler: one that keeps
+   * running after its caller has left.
+   */
   readonly isHung?: boolean | undefined
 }
 

@@ -241,7 +241,7 @@ class Node:
                 self._send(connection, 'pong', token=frame.token)
 
     def _send(self, connection: bytes, name: str, **fields: Any) -> None:
-        """Sends a frame. If the caller does not read, it is dropped; a PING detects the loss."""
+        """Sends a frame, or drops it if the peer does not read; the peer's PING detects that."""
         with contextlib.suppress(zmq.ZMQError):
             self._router.send_multipart([connection, *frames.encode(name, **fields)], zmq.NOBLOCK)
 

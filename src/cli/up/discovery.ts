@@ -107,8 +107,8 @@ export function isFoundBySeeds({ discover = [] }: DiscoveryOptions): boolean {
 }
 
 /**
- * Admits every process that has the cluster secret. Refuses one with its own key, since anyone can
- * create a key.
+ * Admits every process that has the cluster secret. A process with its own key must be listed in
+ * the config instead, since anyone can create a key.
  */
 export const admitHolders: Admit = ({ publicKey }) => (publicKey === undefined ? 'add' : 'refuse')
 

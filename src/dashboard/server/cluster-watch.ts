@@ -73,7 +73,8 @@ export class ClusterWatch {
   }
 
   /**
-   * @param wanted a service's key. Defaults to a service with a problem, or else the first by name
+   * @param wanted a service's key. Defaults to a service with a problem, or else the first provided
+   *   service by name
    */
   view(chosen: Pid, wanted: string | null = null): ClusterView {
     const { services } = this.#services

@@ -35,7 +35,8 @@ import { type ParkedEvents, NO_ROOM } from './parked-events.ts'
  */
 const POLL_MS = 20
 /**
- * Maximum number of queued events. More would survive a young-generation GC, and cost a third more.
+ * The number of queued events at which `emit` starts to wait. More events would survive a
+ * young-generation GC, and cost a third more.
  */
 const WINDOW = 512
 /**

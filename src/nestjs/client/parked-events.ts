@@ -88,7 +88,8 @@ export class ParkedEvents {
   #keptBytes = 0
   #isReviewDue = false
   /**
-   * Whether a failure has already recalled the other events in flight since `#reviewSoon` last ran.
+   * Whether a failure has already withdrawn the other events in flight. The task that `#reviewSoon`
+   * schedules resets it.
    */
   #hasWithdrawn = false
 
@@ -204,7 +205,7 @@ export class ParkedEvents {
     const isUnserved = isClusterError(error, 'NOT_SERVED') && providerOf(event) === undefined
     const isLoss = isUnserved || isClusterError(error, 'PEER_DOWN')
     if (!isLoss || !this.#mayWait(event)) return this.#end(event, error)
-    // Recall the other events in flight only once, even if many events fail together.
+    // Withdraw the other events in flight only once, even if many events fail together.
     const isFirst = !this.#hasWithdrawn
     this.#hasWithdrawn = true
     this.#park(event)

@@ -146,7 +146,7 @@ export class ServiceCaller {
     callback: (packet: WritePacket) => void,
     timeoutMs?: number,
   ): () => void {
-    // Flush first, so that the request cannot overtake earlier events.
+    // Send the pending batch of events first, so that the request does not overtake it.
     this.#batches?.flush()
     // Restore the caller's async context for each reply, since one stream value holds many replies.
     const context = new CapturedContext()

@@ -68,7 +68,9 @@ export function handOverEvents(
   return defer(() => (queues.size.value === 0 ? EMPTY : attempt)).pipe(repeat({ delay: pause }))
 }
 
-/** Returns whether any instance can handle an event. During a deploy, some may lack its pattern. */
+/**
+ * Returns whether every instance can handle an event. During a deploy, some may lack its pattern.
+ */
 export function suitsAllInstances(watch: RouteWatch, service: string, text: string): boolean {
   const { pattern, subject } = parsePacket(text) as Packet
   if (subject === undefined) return true

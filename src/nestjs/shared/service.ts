@@ -27,8 +27,8 @@ import { A_TEXT } from '../../common/handlers/service-rules.ts'
 export interface Packet {
   readonly pattern: string
   /**
-   * The pattern that a client without `service` was called with. `pattern` may have wildcards
-   * instead.
+   * The pattern that the application passed to a client without `service`. It differs from
+   * `pattern` if the matching handler has wildcards.
    */
   readonly subject?: string | undefined
   readonly data?: unknown
@@ -51,7 +51,10 @@ export interface Service {
 /** How long a call waits for an instance, and how long it survives the loss of its connection. */
 export type Timing = Pick<CallSetup, 'timeoutMs' | 'graceMs'>
 
-/** The pattern of a health check. No handler has it, so an instance of any release answers. */
+/**
+ * The reserved pattern that `pingCheck` sends. It needs no handler, because any reply proves that
+ * an instance is up, even the "no handler" error of an older release.
+ */
 export const PING = 'rx-cluster/ping'
 
 /** The pattern of a batch of events. Its data lists their JSON texts. */

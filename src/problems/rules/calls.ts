@@ -9,7 +9,7 @@ const SLOW_SHARE = 0.1
 export const SLOW_MS = 1_000
 /**
  * Calls count as stuck after waiting or running this long without a result. It exceeds a request's
- * timeout.
+ * default timeout.
  */
 const STUCK_MS = 7_000
 

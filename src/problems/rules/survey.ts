@@ -46,7 +46,7 @@ export interface Survey {
   readonly leader: Surveyed | undefined
   readonly voters: readonly Pid[]
   readonly learners: readonly Pid[]
-  /** The replica state of every member and every peer. */
+  /** The replica state of every member, and of any other peer that was asked. */
   readonly nodes: readonly Surveyed[]
   /** The names of the other groups on these nodes. */
   readonly otherGroups: readonly string[]

@@ -19,7 +19,7 @@ interface Rule {
   readonly tone: 'bad' | 'warn'
   /**
    * Minimum number of occurrences for a burst to be a problem. The problem ends `lastsMs` after the
-   * last occurrence.
+   * last occurrence, at the latest.
    */
   readonly least: number
   readonly lastsMs: number

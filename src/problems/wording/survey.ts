@@ -26,8 +26,8 @@ const NO_MAJORITY = {
     '"store recover --accept-loss" on the newest folder',
 }
 /**
- * Fallback texts, for a replica that withholds its own text as a payload, or is too old to send
- * one.
+ * Fallback texts for a replica that sends no text of its own, because it does not allow payloads or
+ * runs an older release.
  */
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   stalled: 'is not committing, although entries are waiting',
