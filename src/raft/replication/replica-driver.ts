@@ -165,7 +165,7 @@ export class ReplicaDriver {
     return this.#raft === undefined ? 0 : slackMs(this.#raft, this.#setup.scheduler.now())
   }
 
-  /** Returns whether a piece of a long message has crossed a slow link within the last `ms`. */
+  /** Returns whether a slow transfer to or from a peer has made progress within the last `ms`. */
   hasMovedWithin(ms: number): boolean {
     return this.#setup.scheduler.now() < (this.#link?.movedMs ?? -Infinity) + ms
   }

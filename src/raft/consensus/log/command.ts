@@ -61,7 +61,10 @@ export function sessionAt(index: Index, { founding = 0 }: Pick<Membership, 'foun
   return index + founding
 }
 
-/** Encodes the entry that opens a session. The client recognizes its own entry by the nonce. */
+/**
+ * Encodes the payload of the entry that opens a session. The client recognizes its own entry by the
+ * nonce.
+ */
 export function encodeSession(nonce: number): Uint8Array {
   const payload = new Uint8Array(NONCE_BYTES)
   setUint64(new DataView(payload.buffer), 0, nonce)

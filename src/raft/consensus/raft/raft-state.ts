@@ -324,8 +324,8 @@ export type RaftEvent =
       readonly pace?: PeerPace | undefined
     }
   /**
-   * A piece of a long message has arrived from a replica, or has been acknowledged by it. That
-   * shows that the replica is alive while heartbeats wait behind the message.
+   * A piece of a long message has arrived from a replica, or the replica has acknowledged part of a
+   * long backlog. That shows that it is alive while heartbeats wait behind the data.
    */
   | { readonly type: 'heard'; readonly pid: Pid }
   /** `nextTimerMs` was reached. */

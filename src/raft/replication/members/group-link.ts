@@ -76,13 +76,13 @@ export interface LinkSetup {
   readonly group: string
   readonly limits: MessageLimits
   readonly scheduler: SchedulerLike
-  /** Called when a piece of a long message has crossed the link to or from a peer. */
+  /** Called when a piece arrives from a peer, or the peer acknowledges part of a long backlog. */
   onHeard(pid: Pid): void
 }
 
 /** Sends and receives the messages of one replica. */
 export class GroupLink {
-  /** When a piece of a long message last crossed a link. */
+  /** When a slow transfer to or from a peer last made progress. */
   movedMs = -Infinity
   readonly #setup: LinkSetup
   readonly #mailbox: Pick<Mailbox, 'outbox' | 'links'>

@@ -107,7 +107,8 @@ export interface LogFiles {
   /** The snapshot; undefined if there is none, or if it is damaged. */
   readonly snapshot: SnapshotHead | undefined
   /**
-   * The minimum size of a segment. Segments are preallocated, so a smaller file has been truncated.
+   * The minimum size of a segment. A segment is preallocated before it gets its name, so a smaller
+   * file has been truncated.
    */
   readonly segmentBytesMin: number
 }

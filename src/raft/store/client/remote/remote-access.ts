@@ -233,8 +233,8 @@ function pageOf([{ plain, packed }, at]: Answered): Page {
 }
 
 /**
- * Unpacks a batch of changes. `isPartial` is undefined if the member has not reached revision
- * `first`, and so cannot know.
+ * Unpacks a batch of changes. For a packed reply, `isPartial` is undefined if the member has not
+ * reached revision `first`, and so cannot know.
  */
 function batchOf({ plain, packed }: MemberReply, first: Revision): ChangeBatch {
   if (packed?.changes !== undefined) {
