@@ -215,7 +215,10 @@ function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
     : plan
 }
 
-/** Something that was expected to happen, but happened in no seed. */
+/**
+ * A reason why `explore` fails although every seed has passed: a `sometimes` check that never held,
+ * or the first warning of a strict scenario.
+ */
 export interface CoverageGap extends Omit<Violation, 'atMs'> {
   /** Supporting text, printed after `detail`. */
   readonly evidence: string

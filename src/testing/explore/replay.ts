@@ -1,4 +1,4 @@
-/** `replay`: reruns the plan of a failure, and warns if the plan no longer fits its scenario. */
+/** `replay`: reruns the plan of a failure, and reports if the plan no longer fits its scenario. */
 import { currentScenario } from '../../common/compat/simulation.ts'
 import { invalidArgument } from '../../common/model/check-arguments.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'

@@ -30,14 +30,14 @@ export const OUTAGE_ROOM_MS = MET_MS + OUTAGE_MS
 /** Number of random start times from which the best is chosen for an outage. */
 const STARTS = 8
 
-/** Returns the pids that may get faults: all except the scenario's `spared`. */
+/** Returns the pids of a plan, except the scenario's `spared` nodes. */
 export function targetsOf({ spared }: Pick<Scenario, 'spared'>, { peers }: Plan): readonly Pid[] {
   return Array.from({ length: peers }, (_, index) => index + 1).filter(
     (pid) => !spared?.includes(pid),
   )
 }
 
-/** In some seeds, picks up to `staysDown` nodes that stay down after all faults have healed. */
+/** In some seeds, picks up to `staysDown` nodes that stay down or cut off from `healedMs` on. */
 export function withNodesDown(scenario: Scenario, plan: Plan): Plan {
   const { staysDown = 0 } = scenario
   const random = seededRandom(plan.seed + DOWN_SEED_OFFSET)
@@ -51,7 +51,7 @@ export function withNodesDown(scenario: Scenario, plan: Plan): Plan {
 
 /**
  * Crashes the nodes of `plan.down` just before the last command, so the other nodes must serve it
- * alone.
+ * alone. Does nothing with `isCutOff`, or if that command follows the fault period.
  */
 export function withEarlyCrashes(plan: Plan): Plan {
   const { down, isCutOff, commands, healedMs = 0 } = plan

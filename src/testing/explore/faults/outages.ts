@@ -7,8 +7,8 @@ import type { Scenario } from '../scenario.ts'
 const OF_ONE_NODE: ReadonlySet<string> = new Set(['crash', 'power-off', 'pause', 'disk', 'skew'])
 
 /**
- * Tracks which nodes have crashed and not yet recovered. This class vetoes faults at run time, so
- * shrunk plans obey `maxDown` and `spared` too.
+ * Tracks which nodes count as down, such as those that have not yet recovered from a crash. This
+ * class vetoes faults at run time, so shrunk plans obey `maxDown` and `spared` too.
  */
 export class Outages {
   readonly #max: number

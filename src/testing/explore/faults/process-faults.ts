@@ -24,13 +24,13 @@ const SHARES = { crashes: 0.5, lateLinks: 0.25, inboxFirst: 0.5 }
  */
 const SHARE_BESIDE_STYLES = 1 / 3
 /**
- * Maximum time for which a link stays down after a partition heals. Real processes took up to about
- * 3 s to resume traffic.
+ * Maximum time by which a link comes up late. Real processes took up to about 3 s to resume traffic
+ * after a partition.
  */
 const LATE_MS_MAX = 3_000
 /**
- * Maximum number of links that come up late after one partition. It covers every link between two
- * halves of 16 nodes. Longer plans are too slow to run and shrink.
+ * Maximum number of links that come up late at the start, or after one partition. It covers every
+ * link between two halves of 16 nodes. Longer plans are too slow to run and shrink.
  */
 const LATE_LINKS_MAX = 64
 
@@ -52,8 +52,8 @@ export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): Pr
 }
 
 /**
- * Returns the maximum duration of a fault that `processFaults` adds. The factor is 4 because
- * `durationMs` is a mean, and a link's random downtime averages a quarter of the maximum.
+ * Returns an upper bound on the duration of a fault that `processFaults` adds. The factor is 4
+ * because `durationMs` is a mean, and a link's random downtime averages a quarter of the maximum.
  */
 export function longestFaultMsOf({ faults }: Scenario): number {
   return 4 * ((faults || {}).durationMs ?? Infinity)

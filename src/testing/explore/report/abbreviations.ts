@@ -38,7 +38,10 @@ export class Abbreviations {
   }
 }
 
-/** Returns the path of the first difference within each field of two values. */
+/**
+ * Returns the path of the first difference between two values or, for two objects, within each
+ * field.
+ */
 function differences(a: unknown, b: unknown): readonly Place[] {
   if (!isContainer(a) || !isContainer(b) || Array.isArray(a)) return firstDifference(a, b)
   return Object.keys(a).flatMap((key) =>

@@ -10,7 +10,7 @@ import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
 
 /**
  * Minimum length of a series to collapse. Shorter ones are drawn, because the bug may be that
- * something happens three times.
+ * something happens three times. Losses to an isolation collapse from two on.
  */
 const SERIES_MIN = 4
 /**
@@ -27,7 +27,7 @@ const START_MS = 50
 /** The events that a diagram leaves out. */
 export interface Folding {
   readonly idle: ReadonlySet<TraceEvent>
-  /** Maps the first send or output of a series to the number of omitted repeats. */
+  /** Maps the first event of a series to the number of omitted repeats. */
   readonly repeats: ReadonlyMap<TraceEvent, number>
 }
 
@@ -43,8 +43,9 @@ interface Item {
 }
 
 /**
- * Collapses each series of equal messages on a path, or of equal outputs, to its first and last.
- * Keeps a message if a targeted fault hit it, or if its receiver reacted with something new.
+ * Collapses each long series of equal messages on a path, or of equal outputs, normally to its
+ * first and last. Keeps a message if a targeted fault hit it, or if its receiver reacted with
+ * something new.
  */
 export function foldIdleRounds(
   events: readonly TraceEvent[],
@@ -152,7 +153,10 @@ function streamsOf(
   return [...streams.values()]
 }
 
-/** Splits a group of items into series of equal items, ignoring counters and timestamps. */
+/**
+ * Splits a group of items into series of equal items, ignoring counters and timestamps in
+ * timer-driven sends.
+ */
 function seriesOf(stream: readonly Item[]): readonly (readonly Item[])[] {
   const timed = stream
     .filter(({ isTimed }) => isTimed)
@@ -229,7 +233,7 @@ function pollingIn(
 
 /**
  * Returns the events of the initial service announcements, for a diagram to omit. Empty unless
- * there are many and all arrive.
+ * there are many and all arrive by `START_MS`.
  */
 export function firstOffersIn(
   envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
@@ -262,7 +266,7 @@ function idleTimersIn(
   idle: ReadonlySet<TraceEvent>,
 ): readonly TraceEvent[] {
   const found: TraceEvent[] = []
-  /** The timers of each node since its last send, output or call. */
+  /** The timers of each node since its last action that is drawn, such as a send or an output. */
   const silent = new Map<Pid, TraceEvent[]>()
   const lastTimers = new Map<Pid, TraceEvent>()
   const busy = new Set<TraceEvent>()

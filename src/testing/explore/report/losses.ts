@@ -1,4 +1,7 @@
-/** Finds the envelopes that never arrived, although no envelope fault explains the loss. */
+/**
+ * Finds the envelopes that had not arrived by the violation, although no envelope fault explains
+ * why.
+ */
 import { isLibraryChannel } from '../../../common/model/channel.ts'
 import type { DeadReason } from '../../../common/model/dead-letter.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -18,7 +21,10 @@ const MEANS_MAX = 5
 
 /** An envelope that had not arrived by the time of the violation. */
 export interface Loss {
-  /** Whether the envelope was sent so late that it may still be in flight. */
+  /**
+   * Whether the envelope may still be in flight: it was sent recently, and no fault has affected
+   * it.
+   */
   readonly isInFlight: boolean
   /** Set if the envelope became a dead letter. */
   readonly reason?: DeadReason | undefined
@@ -55,7 +61,10 @@ export function lossesIn(
 ): ReadonlyMap<TraceEvent, Loss> {
   /** Each key has a queue, because the retries of a request share one `msgId`. */
   const queues = new Map<string, Queue>()
-  /** The nodes that each fault so far affects. An empty list means all nodes. */
+  /**
+   * The nodes that each fault so far affects, skipping `HARMLESS` faults. An empty list means all
+   * nodes.
+   */
   const faults: (readonly Pid[])[] = []
   const down = new Set<Pid>()
   const isUndisturbed = ({ sent, faults: before, wasReceiverDown, reason }: Pending): boolean =>
@@ -64,7 +73,10 @@ export function lossesIn(
     faults
       .slice(before)
       .every((pids) => pids.length > 0 && !pids.includes(sent.pid) && !pids.includes(sent.to))
-  /** The longest delivery time of an envelope that no fault affected. */
+  /**
+   * The longest delivery time to expect without faults. It grows if an unaffected envelope takes
+   * longer.
+   */
   let delayMs = longestMsOf(delay)
   for (const { event, messageKey } of run) {
     if (event.type === 'crashed') down.add(event.pid)
@@ -128,7 +140,7 @@ export function lossText({ isInFlight, reason }: Loss, receivers?: string): stri
   return `does not arrive${receivers ? ` at ${receivers}` : ''}${reason ? `: ${reason}` : ''}`
 }
 
-/** Describes the lost copies of a message, with one note per kind of loss. */
+/** Describes the copies of a message that have not arrived, with one note per kind of loss. */
 export function lossNotes(
   copies: readonly { readonly sent: SentEvent; readonly loss?: Loss | undefined }[],
 ): readonly string[] {

@@ -21,7 +21,9 @@ export interface Row {
   /** The heading above the value while the row is selected. */
   readonly title: string
   readonly json?: unknown
-  /** For an arrival or an envelope fault, the row of the send, where the arrow starts. */
+  /**
+   * For an arrival, an envelope fault or a lost copy, the row of the send, where the arrow starts.
+   */
   readonly source?: Row | undefined
   /** The text of a fault or, for an envelope fault, its effect, such as `dropped`. */
   readonly fault?: string
@@ -211,8 +213,8 @@ function changeText(before: unknown, after: unknown): string {
 }
 
 /**
- * Formats a changed value. A long value is shown from its first difference, because the row clips
- * the end.
+ * Formats a changed value. Where possible, a long value is shown from its first difference, because
+ * the row clips the end.
  */
 function changedPart(before: unknown, after: unknown): string {
   const whole = compact(after)

@@ -14,7 +14,10 @@ import { hasEnvelopeFaults } from '../shrink/smaller-plans.ts'
 import { keyOf } from '../../values.ts'
 
 const NETWORK = 'network'
-/** Maximum number of distinct milliseconds per diagram, not counting faults and commands. */
+/**
+ * Limit on the distinct milliseconds in a diagram. `shortened` keeps some beyond it, such as those
+ * of faults and commands.
+ */
 const MOMENTS_MAX = 200
 const COLUMNS = 100
 /**
@@ -29,7 +32,7 @@ const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇ
  * - Letters are defined below the lanes. A message appears in the lanes of its sender and
  *   receivers. A fault appears in the network lane and in the lane of the affected node.
  * - A message that a fault hits also appears in the network lane. Its definition states what became
- *   of it, as does the definition of any message that does not arrive.
+ *   of it, as does the definition of any lost message.
  * - `*` is a timer, and `#` the violation.
  * @param trace the whole run
  * @param waiting the period for which a failed liveness check waited
@@ -42,8 +45,8 @@ export function renderFailure(
   waiting?: WaitingTime,
 ): string {
   const story = storyOf(plan, history.events, trace, violation.atMs)
-  // For a final-state check, keep the start of a diagram with too many steps: in a shrunk plan, the
-  // cause comes early.
+  // For a service's final-state check, keep the start of a diagram with too many steps. In a shrunk
+  // plan, the cause comes early, long before the check.
   const isFinal =
     violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
   const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal, waiting)
@@ -116,7 +119,8 @@ function marksOf(steps: readonly Step[], mergesAnswers: boolean): readonly Timel
 
 /**
  * Returns a function that describes a message for the legend.
- * @param mergesAnswers gives equal replies from several nodes one letter, to shorten the legend
+ * @param mergesAnswers gives one letter to equal messages from several nodes to one node, to
+ *   shorten the legend
  */
 function describerOf(steps: readonly Step[], mergesAnswers: boolean): (message: Message) => string {
   const answerKeyOf = ({

@@ -12,7 +12,7 @@ import { conditionsOf, renderSequence } from './sequence-diagram.ts'
 import { type WaitingTime, shortened } from './shorten.ts'
 import type { Story } from './story.ts'
 
-/** Maximum number of distinct milliseconds to draw. Many more would make a browser slow. */
+/** Approximate limit on the distinct milliseconds to draw. Many more would make a browser slow. */
 const MOMENTS_MAX = 2_000
 const CAUSES: ReadonlySet<Row['kind']> = new Set(['fault', 'command', 'output', 'violation'])
 
@@ -24,7 +24,7 @@ export interface PageContent {
   /** The period for which the check waited, if it is a liveness check. */
   readonly waiting?: WaitingTime | undefined
   readonly changes: readonly StateChange[]
-  /** A line with the seed and the size of the failure. */
+  /** A line with the seed, and details such as the size of the failure. */
   readonly summary: string
   readonly replay: string
 }

@@ -139,8 +139,8 @@ function markOf({ kind }: Row, x: number, y: number, pid: Pid): string {
 }
 
 /**
- * Renders a row's label to the right of its mark, or to the left if there is more room for a long
- * label.
+ * Renders a row's label beside its mark. It normally goes on the right, unless it does not fit and
+ * the left has more room.
  */
 function labelOf(
   { kind, label: [name, rest], source, pids }: Row,

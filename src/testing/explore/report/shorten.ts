@@ -25,7 +25,8 @@ const NO_WAIT: Wait = { afterMs: Infinity, kept: [] }
 
 /**
  * Shortens a long list of steps. Keeps the faults and commands, their immediate effects, and the
- * end of the run (the start, with `keepsFirst`).
+ * end of the run (the start, with `keepsFirst`). Of a liveness check's long wait, it keeps only
+ * excerpts.
  * @returns the steps, and a note if some are omitted
  */
 export function shortened(

@@ -53,7 +53,10 @@ export type Step = {
     }
 )
 
-/** The steps of a failure in chronological order, without repetitive events such as heartbeats. */
+/**
+ * The steps of a failure in chronological order, with repetitive events such as heartbeats
+ * collapsed.
+ */
 export interface Story {
   readonly steps: readonly Step[]
   readonly hasPolling: boolean
@@ -146,7 +149,8 @@ export function storyOf(
 
 /**
  * Returns a filter for the events to draw: the causal history, plus lost copies of its messages and
- * peer changes. The history itself omits those extras, because its size guides shrinking.
+ * peer changes. Those extras are not added to the history itself, because its size guides
+ * shrinking.
  */
 function isDrawnWith(
   history: readonly TraceEvent[],

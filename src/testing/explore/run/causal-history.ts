@@ -42,7 +42,10 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
   const incarnations = new Map<Pid, Incarnation>()
   const knownIncarnations = new Set<Incarnation>()
   const outputCounts = new Map<string, number>()
-  /** Number of restarts per process. The first starts happen before the trace begins. */
+  /**
+   * Number of starts per process within the trace. A first start precedes the trace, unless it is a
+   * `late-start`.
+   */
   const startCounts = new Map<Pid, number>()
   const nextIndex = (key: string): number => {
     const count = outputCounts.get(key) ?? 0
@@ -99,7 +102,7 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
 /**
  * Returns the causal history of the root events, which are the events that the violation is about.
  *
- * It contains all earlier events of a root's process and, for each message received, the sender's
+ * It contains the earlier events of a root's process and, for each message received, the sender's
  * events before the send. It also contains the lost messages of a root's process, because their
  * absence may be the cause. All faults are included, since a shrunk plan has only faults that
  * matter.
@@ -116,8 +119,8 @@ export function causalHistoryOf(
   // the fake's state.
   const lastCall = annotatedEvents.findLastIndex(({ event }) => event.type === 'call')
   const lastRoot = annotatedEvents.findLastIndex(isRoot)
-  // Include everything if the violation is a missed deadline, because its cause is whatever
-  // happened instead.
+  // Include everything if the violation comes after the last root and fault, as a missed deadline
+  // does. Its cause is whatever happened instead.
   const lastFault = annotatedEvents.findLastIndex(({ event }) => event.type === 'fault')
   const isOverdue = violatedMs > (annotatedEvents[Math.max(lastRoot, lastFault)]?.event.atMs ?? 0)
   const includesAll = rootPids.size === 0 || lastCall > lastRoot || isOverdue
@@ -161,7 +164,8 @@ export function causalHistoryOf(
     if (!activePids.has(event.pid) && !wasLost) continue
     switch (event.type) {
       case 'sent':
-        // Skip a send unless the history includes its arrival or the message was lost.
+        // In a partial history, keep a send only if the message was lost, hit by a fault, or
+        // received within the history.
         if (!awaitedKeys.has(messageKey) && !includesAll && !lostKeys.has(messageKey)) continue
         sends++
         break

@@ -72,7 +72,7 @@ export class CommandBus {
 }
 
 /**
- * Deep-copies commands for one run. Each is copied separately, so they share no objects, as in a
+ * Deep-copies commands for one run. Each is copied separately, so they share no plain data, as in a
  * parsed plan.
  */
 export function copyCommands(commands: readonly PlanCommand[]): readonly PlanCommand[] {

@@ -131,7 +131,7 @@ export class FaultInjector implements Search {
   }
 
   onExit(pid: Pid, cause: 'exit' | 'fault'): void {
-    // Until all faults have healed, leave it to the plan to restart a process that exited.
+    // Until `healedMs`, leave it to the plan to restart a process that exited.
     if (cause === 'exit' && !this.#isHealed) return
     const world = this.#world
     world.schedule(world.nowMs + SUPERVISOR_MS, () => {

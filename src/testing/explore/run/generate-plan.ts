@@ -144,9 +144,9 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
 }
 
 /**
- * Generates a plan for shrinking, with only targeted faults, a steady network and earlier commands.
- * New plans are needed because a failure with several elections shrinks badly: any change moves
- * their timeouts.
+ * Generates a plan for shrinking, with the scenario's default network delay. Unless the seed runs
+ * in rounds, it also clears `faults` and usually moves commands earlier. New plans are needed
+ * because a failure with several elections shrinks badly: any change moves their timeouts.
  * @param isCutShort ends the run when the fault period ends
  */
 export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: boolean): Plan {

@@ -82,7 +82,7 @@ export function hasStates({ pids, cluster }: SimWorld): boolean {
   )
 }
 
-/** Serializes a state. Never throws, because an unprintable state must not hide the failure. */
+/** Serializes a state. Catches errors, because an unprintable state must not hide the failure. */
 function textOf(state: unknown): string {
   try {
     const value: unknown = typeof state === 'function' ? state() : state

@@ -192,7 +192,7 @@ export function* planRun(
     const injector = equip(world)
     runWorld(world, () => {
       const checked = prepare(world, injector)
-      // Returning a promise already fails a sync run. Swallow its rejection, which would end the
+      // Creating a promise already fails a sync run. Swallow its rejection, which would end the
       // process.
       if (isPromise(checked)) checked.catch(() => undefined)
       world.run(plan.untilMs)

@@ -29,7 +29,7 @@ export interface Direction {
    * Arrivals less than this far apart in the schedule may be reordered, which needs fewer faults.
    */
   readonly looseMs: number
-  /** Whether to drop envelopes that are not in the schedule. */
+  /** Whether to drop envelopes whose send is not in the schedule. */
   readonly dropsOthers: boolean
   readonly mayDelay: boolean
   readonly spared: readonly Pid[]
@@ -76,7 +76,7 @@ export class Director {
     const dueMs = (this.#open[0]?.atMs ?? 0) + this.#direction.quietMs
     const own = this.#open.filter(({ pid }) => pid === sent.pid)
     // Match this send only against steps before the node's next command, fault or distant timer.
-    // Any later step is a result of that event.
+    // Later steps must wait for that event.
     const end = own.findIndex((one) => isCause(one) && (one.type !== 'send' || one.atMs >= dueMs))
     const like = own
       .slice(0, end < 0 ? undefined : end)

@@ -18,22 +18,22 @@ import type { Plan } from '../shared/plan.ts'
 import { TraceCounts } from '../summary/trace-counts.ts'
 
 /**
- * Statistics of a set of seeds. The counts are keyed by the name of a situation or `sometimes`
- * check.
+ * Statistics of a set of seeds. `situations` and `checks` count the seeds in which each situation
+ * occurred, or each `sometimes` check held.
  */
 export interface SeedCounts {
   readonly situations: ReadonlyMap<string, number>
   readonly checks: ReadonlyMap<string, number>
   /**
-   * For each fault that the scenario's own code injects, the number of seeds in which it matched an
-   * envelope or call.
+   * For each envelope or call fault that the scenario's own code injects, the number of seeds in
+   * which it found a match.
    */
   readonly faults: ReadonlyMap<string, number>
   /** The counters of all runs, summed. */
   readonly runStats: Counts
   /**
-   * Warnings by name. The one from the lowest seed is kept, so the report does not depend on thread
-   * timing.
+   * The warnings of individual runs, by name. The one from the lowest seed is kept, so the report
+   * does not depend on thread timing.
    */
   readonly mistakes: ReadonlyMap<string, ExploreWarning & { readonly seed: number }>
   readonly suspicions: Suspicions
@@ -101,8 +101,8 @@ export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<
 }
 
 /**
- * Checks that each fault that the scenario injects itself has taken effect. Called if no seed
- * fails.
+ * Checks that each envelope or call fault that the scenario injects itself has found a match.
+ * Called if no seed fails.
  * @throws ClusterError `FAULT_INVALID` for a fault that matched no envelope or call in any seed
  */
 export function checkFaultsMet({ faults, situations }: SeedCounts): void {
@@ -144,7 +144,10 @@ export class RunCoverage {
 
   #world: SimWorld | undefined
   #traceCounts: TraceCounts | undefined
-  /** Whether a partition has separated nodes that were connected before. */
+  /**
+   * Whether a partition, cut or isolation has separated nodes. Links that only come up late at the
+   * start do not count.
+   */
   #isInterrupted = false
 
   observe(world: SimWorld, plan: Plan): void {
@@ -186,7 +189,7 @@ export class RunCoverage {
     else if (event.type === 'paused') this.#situations.add('pause')
     else if (event.type === 'timer') this.commanded(event.pid)
     else if (event.type === 'started' && !event.isReopened) {
-      // Count this as a restart, because the trace begins after the first starts.
+      // Count this as a restart, because first starts precede the trace (except a `late-start`).
       this.#situations.add('restart')
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {

@@ -1,8 +1,8 @@
 /** Generator-based tasks, so that the same code can run sync and async scenarios. */
 
 /**
- * A generator that runs plans. It yields the promise of each async run, and is resumed with the
- * result.
+ * A generator that runs plans. It yields promises, such as that of an async run, and is resumed
+ * with their results.
  */
 export type Runs<Result> = Generator<Promise<unknown>, Result, unknown>
 
@@ -12,7 +12,7 @@ export type Log = (line: string) => void
 /** The log of the `explore` call that is currently executing. Several calls may interleave. */
 export const running: { log: Log | undefined } = { log: undefined }
 
-/** Runs a generator to completion synchronously. Throws if it yields an async run. */
+/** Runs a generator to completion synchronously. Throws if it yields a promise. */
 export function finishNow<Result>(runs: Runs<Result>): Result {
   const { done, value } = runs.next()
   if (done !== true) throw new Error('an async scenario cannot run synchronously')

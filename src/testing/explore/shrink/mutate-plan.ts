@@ -10,16 +10,16 @@ import {
 import type { Plan } from '../shared/plan.ts'
 
 /**
- * Factor by which a run is extended, because with another seed the failure may happen a little
- * later.
+ * Factor by which a plan without `healedMs` is extended, because with another seed the failure may
+ * happen a little later.
  */
 const TIME_FACTOR = 1.25
-/** Largest seed that shrinking picks. Short seeds keep the replay line readable. */
+/** Largest seed that shrinking picks at random. Short seeds keep the replay line readable. */
 export const SEED_MAX = 10_000
 
 /**
- * Returns a plan that has one change: an event is moved or removed, or a node is removed. The seed
- * usually differs, too. The plan never gets more events, and keeps its time to recover.
+ * Returns a plan that has at most one change: an event is moved or removed, or a node is removed.
+ * The seed usually differs, too. The plan never gets more events, and keeps its time to recover.
  *
  * @param minPeers the minimum number of nodes
  */

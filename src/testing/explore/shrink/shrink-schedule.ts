@@ -16,7 +16,7 @@ import { type Step, isCause, scheduleOf } from '../schedule/schedule.ts'
 const IDLE_ATTEMPTS_MAX = 150
 /**
  * Number of attempts without improvement after which the schedule is re-extracted from the best
- * run. Normally about one in ten improves.
+ * run. While a schedule can be reduced, about one in ten attempts improves it.
  */
 const REREAD_ATTEMPTS = 30
 /**
@@ -29,7 +29,9 @@ export interface ScheduleJudge {
   isSpent(): boolean
   /** Runs a plan. Returns undefined unless the run has the same failure. */
   attempt(plan: Plan, options: PlanRunOptions): Runs<PlanRun | undefined>
-  /** Runs a plan without steering, and keeps it if it is the smallest failure so far. */
+  /**
+   * Runs a plan without steering, and keeps it if it is the failure with the lowest cost so far.
+   */
   offer(plan: Plan): Runs<unknown>
 }
 
@@ -117,8 +119,8 @@ export function* shrinkSchedule(
     // Keep timer-triggered sends even if they never happened, because the timers fired for them may
     // matter.
     const rest = steps.filter((step) => done.has(step) || isCause(step))
-    // Accept a run with fewer causes (commands, faults, timer sends) even if it costs more, because
-    // it allows further reductions.
+    // Accept a run with fewer causes (commands, node faults, timer sends) even if it costs more,
+    // because it allows further reductions.
     const isGain = cost < best.cost || causesIn(rest).length < causesIn(best.steps).length
     if (!isGain) continue
     sinceGain = 0
@@ -143,7 +145,10 @@ const withoutSort: Reduction = (steps, oneOf) => {
   return steps.filter((step) => !isCause(step) || sortOf(step) !== sort)
 }
 
-/** Removes all node steps between two commands, faults or timer-triggered sends. */
+/**
+ * Removes all node steps from one cause (a command, node fault or timer-triggered send) up to a
+ * later cause.
+ */
 const withoutSpan: Reduction = (steps, oneOf) => {
   const times = [...new Set(causesIn(steps).map(({ atMs }) => atMs))]
   const fromMs = oneOf(...times)

@@ -109,7 +109,10 @@ export function shrink(
 const STARTS_MAX = 3
 /** The random search ends after this many steps without improvement, plus the failure's `cost`. */
 const IDLE_STEPS_MAX = 300
-/** Number of extra runs for the final cleanup, and to find out which outputs matter. */
+/**
+ * Maximum number of extra runs for the final cleanup and for finding the outputs that matter.
+ * Schedule shrinking gets as many again.
+ */
 const POLISH_RUNS_MAX = 500
 /** With at most this many faults, removing them singly is as quick as removing them by category. */
 const FEW_FAULTS = 8
@@ -221,8 +224,8 @@ class Shrinker {
       this.#cache.clear()
       this.#cheapest = original
     }
-    // Skip schedule shrinking for liveness and final-state checks: its new faults could fail a
-    // correct program.
+    // Skip schedule shrinking if the checks may depend on liveness or the final state: its new
+    // faults could fail a correct program.
     this.#awaitsSchedule =
       this.#wantsSchedule &&
       this.#original === undefined &&
@@ -231,8 +234,8 @@ class Shrinker {
     this.#endBy(STAGE_ENDS.patterns)
     this.#patterns = yield* this.#neededPatterns(original)
     this.#endBy(STAGE_ENDS.starts)
-    // Rerun the original plan, because `#patterns` has changed its cost. Otherwise smaller plans
-    // might never beat it.
+    // For an `eventually`, rerun the original plan, because `#patterns` has changed its cost.
+    // Otherwise smaller plans might never beat it.
     const first = isEventual ? yield* this.#run(plan) : undefined
     const starts = yield* this.#starts(first ?? original)
     let budget = this.#runsLeft
@@ -277,7 +280,7 @@ class Shrinker {
     this.#awaitsSchedule = false
     this.#cheapest = long
     this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
-    // Reserve a quarter of the runs to minimize the resulting plan.
+    // Reserve a quarter of the runs, and the last part of the time, to minimize the resulting plan.
     const reserve = this.#runsLeft >> 2
     this.#runsLeft -= reserve
     this.#endBy(STAGE_ENDS.search)
@@ -392,7 +395,7 @@ class Shrinker {
     return best
   }
 
-  /** Final cleanup: removes remaining events, simplifies faults, and rounds the times. */
+  /** Final cleanup: removes unneeded events, simplifies faults, and rounds the times. */
   *#polish(best: FailingRun): Runs<FailingRun> {
     this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
     const plainer = yield* this.#improve(yield* this.#fewerEvents(best), plainerEnvelopeFaults)
@@ -444,7 +447,10 @@ class Shrinker {
     return this.#original === undefined || isFair(run, this.#original)
   }
 
-  /** Runs a plan with targeted fault injection. If the run fails, reruns the resulting plan. */
+  /**
+   * Runs a plan with targeted fault injection. If the run has the same failure, reruns the
+   * resulting plan.
+   */
   *#runTargeted(plan: Plan): Runs<FailingRun | undefined> {
     if (this.#isSpent) return undefined
     const run = yield* this.#tryRun(plan, { targetedFaults: [] })
@@ -466,8 +472,8 @@ class Shrinker {
   }
 
   /**
-   * Returns the smallest failures to start shrinking from. Tries newly generated small plans too,
-   * which often fail.
+   * Returns the failures with the lowest `cost`, to start shrinking from. Tries newly generated
+   * small plans too, which often fail.
    */
   *#starts(original: FailingRun): Runs<readonly FailingRun[]> {
     const starts = [original]

@@ -299,7 +299,10 @@ function timesOf({ faults, commands, healedMs }: Plan): readonly number[] {
   )
 }
 
-/** Transforms every time in a plan. The period after `healedMs` keeps its length. */
+/**
+ * Transforms the times of a plan's events, and `healedMs`. The period after `healedMs` keeps its
+ * length.
+ */
 function mapTimes(plan: Plan, mapTime: (atMs: number) => number): Plan {
   const { healedMs, ...rest } = plan
   const withMappedTime = <T extends TimedFault | PlanCommand>(event: T): T => ({

@@ -13,8 +13,8 @@ import type { SeedCounts } from '../search/coverage.ts'
 const ATTEMPTS_MIN = 5
 
 /**
- * Minimum number of seeds for a warning that something never happened. With fewer, faults alone may
- * be the cause.
+ * Minimum number of seeds for a warning that some work never succeeded. With fewer, faults alone
+ * may be the cause.
  */
 const SEEDS_MIN = 10
 

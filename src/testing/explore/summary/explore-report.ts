@@ -56,7 +56,9 @@ export interface ExploreReport {
 
 const COLUMNS = 100
 const LABEL_COLUMNS = 12
-/** Maximum number of names per row of the text report. The report's data fields list all. */
+/**
+ * Maximum number of names per row or list of the text report. The report's data fields list all.
+ */
 const LISTED_MAX = 16
 
 const HOW_TO_LOSE_A_PEER = [

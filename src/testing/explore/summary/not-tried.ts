@@ -6,8 +6,8 @@ import type { SeedResults } from '../search/try-seeds.ts'
 /** Minimum number of seeds to report a rare fault. With fewer, chance may be the cause. */
 const SEEDS_MIN = 100
 /**
- * A fault is rare if it occurs in less than this fraction of seeds. With the default faults, 1 s
- * runs stay well below it, and 4 s runs exceed it.
+ * A fault normally counts as rare if it occurs in less than this fraction of seeds. With the
+ * default faults, 1 s runs stay well below it, and 4 s runs exceed it.
  */
 const RARE_SHARE = 1 / 20
 

@@ -26,7 +26,10 @@ import { targetStragglers } from './stragglers.ts'
 import { targetSuccessors } from './successors.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
-/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
+/**
+ * Number of targeted faults in a run at which this adversary stops. A longer plan takes too long to
+ * shrink.
+ */
 const FAULTS_MAX = 500
 /** A protocol round is considered over after this many network delays without an arrival. */
 const QUIET_STEPS = 6
@@ -61,7 +64,7 @@ interface NameTactics {
 
 /** What happens to the envelopes of one broadcast. */
 interface SendFate {
-  /** The receivers that get the message. Default: all. */
+  /** The receivers that get the message. For the others, it is dropped or delayed. Default: all. */
   readonly reached?: readonly Pid[]
   readonly isStalled?: boolean
   /** The receiver at whose delivery the sender is crashed or paused. */
@@ -135,8 +138,8 @@ class Adversary {
   readonly #counts = new Map<string, number>()
   readonly #fates = new Map<Send, SendFate>()
   /**
-   * Maps each node to the receivers that its last broadcast did not reach. The entry is removed
-   * when the node gets a reply.
+   * Maps each node to the receivers that its last `cut` broadcast skipped (see `Tactics`). The
+   * entry is removed when the node gets a reply.
    */
   readonly #unanswered = new Map<Pid, readonly Pid[]>()
   /** When each node was last left out of a majority, and when it last got a reply. */
@@ -160,7 +163,7 @@ class Adversary {
     this.#stepMs = stepMsOf(scenario, plan)
     this.#quietMs = QUIET_STEPS * this.#stepMs
     if (!tactics.hasBridge) return
-    // Put the first two nodes that get commands on different sides. The last node in the list is
+    // Put the nodes of the two competing commands on different sides. The last node in the list is
     // the bridge, which reaches both sides.
     const rivals = rivalsOf(plan.commands, this.#startMs).flatMap(
       (at) => plan.commands[at]?.pid ?? [],
@@ -279,8 +282,9 @@ class Adversary {
   }
 
   /**
-   * Records a reply to a node. Only a broadcast that gets replies forms a majority, so only now are
-   * the nodes that it skipped marked as left out.
+   * Records a reply to a node, meaning any envelope that is not part of a broadcast. Only a
+   * broadcast that gets replies forms a majority, so only now are the nodes that it skipped marked
+   * as left out.
    */
   #noteAnswer(to: Pid): void {
     const { nowMs } = this.#world

@@ -9,7 +9,8 @@ const SEED_OFFSET = 7 * 2 ** 40
 const WORK_MS_MAX = 100
 
 /**
- * Moves commands into bursts, keeping their order, and crashes processes just after some commands.
+ * In some seeds, moves commands into bursts, keeping their order, or crashes processes just after
+ * some commands.
  */
 export function arrangeAsyncPlan(scenario: Scenario, plan: Plan): Plan {
   const random = seededRandom(plan.seed + SEED_OFFSET)

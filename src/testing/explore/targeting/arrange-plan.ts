@@ -9,8 +9,8 @@ import { type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts
 const RESTART_LEAD_MS = 10
 
 /**
- * Moves commands closer together, keeping their order, and restarts processes just before some
- * commands.
+ * Depending on the seed, moves commands closer together, keeping their order, and restarts
+ * processes just before some commands.
  */
 export function arrangePlan(scenario: Scenario, plan: Plan): Plan {
   const { tactics, random } = tacticsOf(plan.seed)
@@ -55,12 +55,15 @@ export function rivalsOf(commands: readonly PlanCommand[], fromMs: number): [num
   return [first, commands.findIndex(isRival)]
 }
 
-/** Returns the time at which a seed's targeted faults begin. */
+/** Converts `Tactics.start` from a fraction of the fault period to milliseconds. */
 export function startMsOf({ healedMs, untilMs }: Plan, { start }: Tactics): number {
   return start * (healedMs ?? untilMs)
 }
 
-/** Returns the typical network delay, which is the time unit of the targeted faults. */
+/**
+ * Returns the typical network delay, but at least 1 ms. Many targeted faults use it as their time
+ * unit.
+ */
 export function stepMsOf({ conditions }: Scenario, { delay = conditions?.delay }: Plan): number {
   if (delay === undefined) return 1
   if (delay.kind === 'uniform') return Math.max(1, (delay.fromMs + delay.toMs) / 2)

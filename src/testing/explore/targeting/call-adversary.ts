@@ -17,13 +17,19 @@ import { allowedKinds } from './tactics.ts'
 import { Arrivals } from './targeted-faults.ts'
 
 const SEED_OFFSET = 6 * 2 ** 40
-/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
+/**
+ * Number of targeted faults in a run at which calls get no more. A longer plan takes too long to
+ * shrink.
+ */
 const FAULTS_MAX = 200
-/** Maximum duration of a fault. It exceeds the usual timeouts and leases. */
+/**
+ * Maximum duration of a fault that does not wait for a command. It exceeds the usual timeouts and
+ * leases.
+ */
 const STALL_MS_MAX = 8_000
 /**
- * Number of calls per method that get faults at the full rate. Later calls get fewer, because
- * polling would otherwise attract all the faults.
+ * Number of calls per kind (see `kindOf`) that get faults at the full rate. Later calls get fewer,
+ * because polling would otherwise attract all the faults.
  */
 const UNDAMPED_CALLS_MAX = 12
 
@@ -59,8 +65,8 @@ export function targetCalls(
   const [rate, reach] = oneOf([0.08, 1], [0.2, 1], [0.25, 0.5], [0.5, 0.35], [0.9, 0.2])
   const arrivals = new Arrivals()
   /**
-   * For each pair of fault and kind of call: whether this seed targets it, and how often it
-   * occurred.
+   * For each pair of fault and kind of call: whether this seed targets it, and the number of such
+   * calls so far.
    */
   const targets = new Map<string, { readonly isChosen: boolean; count: number }>()
   const isHit = ({ action, leg }: Move, passage: Passage): boolean => {
@@ -114,7 +120,8 @@ function durationOf(
   const between = (min: number, max: number): number => Math.ceil(min * (max / min) ** random())
   if (action === 'fail' || action === 'lose') return undefined
   if (action === 'crash') return random() < 0.7 ? between(1, 30) : between(30, STALL_MS_MAX)
-  // Sometimes hold the call until just after an upcoming command, so that the two race.
+  // Sometimes let the fault last until just after an upcoming command, so that the held work races
+  // with that command.
   const later = commands.filter(({ atMs }) => atMs > nowMs).toSorted((a, b) => a.atMs - b.atMs)
   const rival = later[Math.floor(random() ** 2 * Math.min(3, later.length))]
   const choice = random()

@@ -73,7 +73,8 @@ export class Heartbeats {
 
   /**
    * Records a send.
-   * @returns whether it is periodic: its interval equals the previous interval of its kind
+   * @returns whether it is periodic: its kind has had the same interval of at least 5 ms twice in a
+   *   row on this path
    */
   note({ pid, to, msg, atMs }: SentEvent, isAnswer: boolean): boolean {
     const { kind } = kindOf(msg)

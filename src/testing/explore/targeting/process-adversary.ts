@@ -22,8 +22,8 @@ const SEED_OFFSET = 61 * 2 ** 40
  */
 const DOWN_MS = [30, 300, Infinity]
 /**
- * If a crash lets a message reach only one node, the probability that this node also crashes as it
- * relays the message.
+ * If a crash lets messages reach only one node, the probability of crashing that node too, at each
+ * opportunity. It may then die as it passes them on.
  */
 const RELAY_CHANCE = 0.5
 /**
@@ -50,8 +50,8 @@ export function targetProcesses(
 }
 
 /**
- * Crashes up to three processes just after a send or an arrival, and drops some of their messages
- * in flight.
+ * Crashes up to three processes just after a send, an arrival or a link coming up. Their messages
+ * in flight may be lost.
  */
 function injectCrashes(
   world: SimWorld,

@@ -24,8 +24,8 @@ export function recoveryStylesOf(scenario: Scenario): readonly RecoveryStyle[] {
   if (allowed.has('delay') && crashKindOf(allowed) && scenario.maxDown !== 0)
     styles.push('stragglers')
   if (allowed.has('drop') && allowed.has('timeout')) styles.push('comeback')
-  // Add `successors` only beside another style, because it tests no recovery itself. A scenario
-  // without any style is rejected.
+  // Add `successors` only beside another style, because it tests no recovery itself.
+  // `recoveryFaults` without any style is rejected.
   if (allowed.has('drop') && styles.length > 0) styles.push('successors')
   return styles
 }

@@ -1,6 +1,6 @@
 /**
  * Implements `timingFaults`. Some seeds run in rounds, as in Twins (Bano et al., 2021): each
- * command gets a chosen leader and network partition. Timers are fired early, because a round is
+ * command may get a new leader and network partition. Timers are fired early, because a round is
  * too short for a real timeout.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
@@ -19,13 +19,13 @@ const SHARE_SEED_OFFSET = 23 * 2 ** 40
 const ROUNDS_SEED_OFFSET = 29 * 2 ** 40
 const STALL_SEED_OFFSET = 31 * 2 ** 40
 /**
- * The fraction of seeds that run in rounds. The other fault styles keep more than half of their
- * seeds.
+ * With `timingFaults`, the probability that a seed without a recovery style runs in rounds. The
+ * other fault styles keep more than half of their seeds.
  */
 const SHARE = 0.35
 /**
- * Length of a round, in network delays. It suffices to connect, or for two round trips with their
- * disk writes.
+ * Nominal length of a round, in network delays. It suffices to connect, or for two round trips with
+ * their disk writes.
  */
 export const ROUND_STEPS = 20
 /** Number of rounds for a protocol without commands, such as an election. */
@@ -38,8 +38,8 @@ const EMPTY_ROUNDS = 8
 export const POSSIBLE_PIDS = new WeakMap<PlanCommand, readonly Pid[]>()
 
 /**
- * Returns whether a seed runs in rounds, with a chosen leader and partition per command. The rounds
- * replace the seed's random faults and envelope faults.
+ * Returns whether a seed runs in rounds, in which each command may get a new leader and partition.
+ * The rounds replace the seed's random faults and envelope faults.
  */
 export function isInRounds(scenario: Scenario, seed: number): boolean {
   const style = recoveryStyleOf(scenario, seed)
@@ -75,7 +75,7 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
       add({ type: 'isolate', pids: (isolated = sorted) })
   }
   /**
-   * Picks up to `max` nodes for one side of a partition, usually including the leader and excluding
+   * Picks up to `max` nodes for one side of a partition, usually preferring the leader and avoiding
    * the former leader.
    */
   const sideOf = (pids: readonly Pid[], max: number): readonly Pid[] => {
@@ -88,8 +88,8 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     )
   }
   const elect = (pid: Pid): void => {
-    // Isolate only a minority, so that the candidate can win. It usually includes the old leader,
-    // so that the candidate learns as little as possible.
+    // Isolate only a minority, so that the candidate can win. Prefer to isolate the old leader, so
+    // that the candidate learns as little as possible.
     if (isolated.length > 0 || random() < odds.split)
       isolate(
         sideOf(
@@ -191,8 +191,8 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
 }
 
 /**
- * In some seeds that do not run in rounds, stalls a disk when a command arrives, and then cuts the
- * node's power.
+ * In some seeds that do not run in rounds, stalls one or two disks at the time of some commands,
+ * and then cuts the power of those nodes.
  */
 export function withStalledDisks(scenario: Scenario, plan: Plan): Plan {
   const allowed = allowedKinds(scenario)

@@ -28,7 +28,10 @@ import { allowedKinds, crashKindOf } from './tactics.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 71 * 2 ** 40
-/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
+/**
+ * Number of targeted faults in a run at which no new episode begins. A longer plan takes too long
+ * to shrink.
+ */
 const FAULTS_MAX = 200
 /**
  * How long before the next command a node's timer is fired early, in rounds. This leaves time for
@@ -36,7 +39,8 @@ const FAULTS_MAX = 200
  */
 const LEAD_ROUNDS = 2
 /**
- * Factor on the probability of holding a message back if it is only a repeat, such as a heartbeat.
+ * Factor on the probability of holding a message back if its sender has lately sent only repeats,
+ * such as heartbeats.
  */
 const RARE = 0.02
 

@@ -15,8 +15,8 @@ import type { TargetedFaults } from './targeted-faults.ts'
 
 const SEED_OFFSET = 79 * 2 ** 40
 /**
- * Mean length of an isolation, as a fraction of the fault period. Several isolations fit into a
- * run.
+ * Mean length of a successor's isolation, as a fraction of the fault period. The calm after it is
+ * half as long. Several such episodes fit into a run.
  */
 const WHILE_SHARE = 1 / 6
 /** Network delays until the leader is isolated, so that only its first replies get out. */
@@ -46,8 +46,8 @@ export function targetSuccessors(
   let leader: Pid | undefined
   let fromMs = aWhileMs() / 2
   /**
-   * Whether no message so far had a non-empty list or object. Log entries may then be in primitive
-   * fields, so any non-repeated message can trigger an isolation.
+   * Whether no message examined so far had a non-empty list or object. Log entries may then be in
+   * primitive fields, so any non-repeated message can trigger an isolation.
    */
   let isFlat = true
   world.trace.subscribe((event) => {

@@ -23,11 +23,13 @@ export type Release = 'after-round' | 'ahead-of-next' | 'timed' | 'at-once'
 /** The fault settings of one seed. Numbers are probabilities unless stated otherwise. */
 export interface Tactics {
   /**
-   * When the faults begin, as a fraction of the fault period, so that some runs start without
-   * faults.
+   * When the targeted envelope faults begin, as a fraction of the fault period, so that some runs
+   * start calmly.
    */
   readonly start: number
-  /** Whether envelopes that a node sends to itself get faults too. */
+  /**
+   * Whether envelopes that a node sends to itself get faults too, if the scenario allows `self`.
+   */
   readonly hitsSelf: boolean
   /**
    * Whether the cluster is partitioned into two sides, with one node (the bridge) that reaches
@@ -74,11 +76,14 @@ export interface Tactics {
   /** Probability that `withhold` or `strike` is enabled for a given message name. */
   readonly names: number
   /**
-   * Number of messages per kind that get faults at the full rate. Later messages get fewer, because
-   * heartbeats would otherwise attract all the faults.
+   * Number of envelopes per kind of message that get faults at the full rate. Later envelopes get
+   * fewer, because heartbeats would otherwise attract all the faults.
    */
   readonly undampedMax: number
-  /** Whether the first commands of two nodes are moved close together, so that they compete. */
+  /**
+   * Whether two commands for different nodes (see `rivalsOf`) are moved close together, so that
+   * they compete.
+   */
   readonly hasRivals: boolean
   /** Probability that a command is moved close to the previous command. */
   readonly crowd: number
@@ -90,8 +95,8 @@ export interface Tactics {
 
 /** The fault styles, each with its fraction of the seeds. */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[] = [
-  // In the "Bridge" style, two majorities share one node, which restarts after replying, or whose
-  // replies are duplicated.
+  // In the "Bridge" style, two majorities share one node. Either that node restarts after receiving
+  // or replying, or messages are duplicated.
   [
     0.24,
     (oneOf) => ({
@@ -150,7 +155,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       hasRivals: oneOf(true, false),
     }),
   ],
-  // The "Mixed" style has a little of every kind of fault.
+  // The "Mixed" style combines many kinds of faults.
   [
     0.13,
     (oneOf) => ({

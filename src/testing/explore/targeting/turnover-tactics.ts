@@ -31,13 +31,13 @@ export interface TurnoverTactics {
    */
   readonly answers: number
   /**
-   * Probability that a given kind of message is selected, so that its novel (non-repeated) messages
-   * trigger faults on their senders.
+   * Probability that a given kind of message or output is selected. Its novel (non-repeated)
+   * instances then often trigger a fault on their node.
    */
   readonly kinds: number
   /**
-   * Probability that the fault restarts the sender while its message is in flight, and isolates a
-   * receiver instead.
+   * Probability that the fault restarts the sender while its message is in flight, and isolates
+   * another node instead, preferably the receiver.
    */
   readonly forget: number
   /** The possible moments at which the sender is isolated, if `forget` does not apply. */
@@ -48,11 +48,14 @@ export interface TurnoverTactics {
    * Roughly how long an isolation stays before it may move on, as a fraction of the fault period.
    */
   readonly dwell: number
-  /** Whether a node is isolated from the start, so that the others are a bare majority. */
+  /**
+   * Whether a node is isolated as soon as these faults begin, so that the others are usually a bare
+   * majority.
+   */
   readonly startsIsolated: boolean
   /**
-   * Probability that a reply is delivered again much later, when its receiver sends the same kind
-   * of request.
+   * Probability that a novel (non-repeated) reply is delivered again much later, when its receiver
+   * sends the same kind of request. If `kinds` is 0, only replies to a payload qualify.
    */
   readonly echo: number
 }
@@ -93,7 +96,10 @@ function styleAt(choice: number): (typeof STYLES)[number][1] | undefined {
   return STYLES.find(([share]) => (choice -= share) < 0)?.[1]
 }
 
-/** Yields the seeds from 1 on that have the same fault style as `seed`. */
+/**
+ * Yields the seeds from 1 on that have the same fault style as `seed`. The styles of `tactics.ts`
+ * count as one.
+ */
 export function* seedsLike(scenario: Scenario, seed: number): Generator<number, never> {
   const styleOf = (one: number): unknown =>
     recoveryStyleOf(scenario, one) ??

@@ -19,7 +19,10 @@ import { allowedKinds, crashKindOf } from './tactics.ts'
 import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 import type { Moment, TurnoverTactics } from './turnover-tactics.ts'
 
-/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
+/**
+ * Number of targeted faults in a run at which the isolation stops moving. A longer plan takes too
+ * long to shrink.
+ */
 const FAULTS_MAX = 200
 /** Maximum length of a round trip with a disk write at each end, in network delays. */
 const ROUND_STEPS = 10
@@ -36,7 +39,7 @@ const STEPS: Readonly<Record<Moment, number>> = {
   answered: ROUND_STEPS,
 }
 
-/** A duplicate of a reply, held until its receiver sends another request of the same kind. */
+/** A reply or its duplicate, held until its receiver sends another request of the same kind. */
 interface Echo {
   readonly hit: Hit
   readonly to: Pid
@@ -59,11 +62,11 @@ export class Turnover {
   readonly #endMs: number
   readonly #seen = new SeenMessages()
   readonly #kinds = new Map<string, { readonly fatal: number | undefined; count: number }>()
-  /** The time before which the isolation must not move again. */
+  /** The time before which `#react` must not move the isolation again. */
   #busyUntilMs = 0
   /**
-   * The last envelope received on each path. `#requests` maps each novel reply to the kind of its
-   * request.
+   * The last envelope received on each path. `#requests` maps each reply that may become an `Echo`
+   * to the kind of its request.
    */
   readonly #heard = new Map<string, { readonly msg: unknown; readonly atMs: number }>()
   readonly #requests = new Map<string, string>()
@@ -148,7 +151,7 @@ export class Turnover {
   }
 
   /**
-   * Releases the held replies to earlier requests of this kind.
+   * Usually releases the held replies to a node's much earlier requests of this kind.
    * @returns whether it released any
    */
   #releaseEchoes(pid: Pid, { kind }: NovelMessage): boolean {
@@ -164,7 +167,7 @@ export class Turnover {
 
   /**
    * Decides whether a novel message or output triggers a fault, and injects it.
-   * @param usual the probability of a fault, unless this kind was chosen as `fatal`
+   * @param usual the probability of a fault, unless this kind was chosen as `fatal`; 0 means `RARE`
    */
   #react(pid: Pid, kind: string, usual: number, receiver?: Pid): void {
     const { nowMs, envelopes } = this.#world

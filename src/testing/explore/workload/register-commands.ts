@@ -12,7 +12,7 @@ const CALLS_MAX = 60
 
 /**
  * Returns read and write commands, each with its call id as the argument. The last is a read after
- * all faults have healed.
+ * the fault period.
  */
 export function registerCommands(
   random: Random,
