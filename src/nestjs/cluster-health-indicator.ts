@@ -40,7 +40,10 @@ const PING_OPTIONS = {
  * The default ping timeout. It allows for the second that a new node may wait for a silent peer.
  */
 const TIMEOUT_MS = 2_000
-/** Delay before pinging the next instance, so that a healthy service usually gets one ping. */
+/**
+ * The next instance is pinged after this delay, so that a healthy service usually gets one ping. A
+ * short timeout shortens the delay.
+ */
 const STAGGER_MS = 50
 
 /**
@@ -90,7 +93,7 @@ export class ClusterHealthIndicator {
     const { calls } = flowOf('pingCheck', node)
     const value = JSON.stringify({ pattern: PING } satisfies Packet)
     let problem = `node ${node.pid} is closed`
-    // Ping by pid: an answer through `oneOf` would make the load balancer favour a failing
+    // Ping by pid: an answer through `oneOf` would improve the load balancer's rating of a failing
     // instance.
     const ask = (target: Pid, index: number, { length }: readonly Pid[]): Observable<unknown> =>
       timer(index * Math.min(STAGGER_MS, timeoutMs / 2 / length), defaultScheduler).pipe(
@@ -119,7 +122,7 @@ export class ClusterHealthIndicator {
   }
 }
 
-// Apply `@Inject` by hand, because the library is compiled without decorators.
+// Apply `@Inject` by hand, because the library uses no decorator syntax.
 Inject(CLUSTER_NODE)(ClusterHealthIndicator, undefined, 0)
 
 function resultOf<Key extends string, const Result>(key: Key, result: Result): Record<Key, Result> {

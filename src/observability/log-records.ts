@@ -48,8 +48,8 @@ export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
   // An invalid envelope can be any value.
   const { pid: peer, msgId } = (envelope ?? {}) as Partial<DeadLetter['envelope']>
   const fields = { peer, msgId, reason, outcome, ...(detail === undefined ? {} : { detail }) }
-  // Log routine Raft losses as debug: Raft resends messages, and loses some at every member
-  // restart.
+  // Log routine losses of Raft and store messages as debug: they are resent, and some are lost at
+  // every member restart.
   const isRoutine = GROUP_CHANNELS.includes(deadLetter.channel ?? '') && ROUTINE.has(reason)
   return {
     level: isRoutine ? 'debug' : 'warn',

@@ -21,13 +21,19 @@ export interface Snapshot {
   readonly replicas: readonly ReplicaReport[]
   readonly tallies: readonly TallyReport[]
   readonly jobs: readonly JobReport[]
-  /** The number of listed members that cannot be reached. Undefined without `joinCluster`. */
+  /**
+   * The number of listed members that are lost or persistently unreachable. Undefined without
+   * `joinCluster`.
+   */
   readonly missing: number | undefined
   /** Whether DNS lookups keep failing. Undefined without `joinCluster`. */
   readonly isLookUpFailing: boolean | undefined
   readonly hasUnusablePeers: boolean
   readonly deadPaths: number
-  /** Whether each provider's slots are all held by abandoned handlers: see `hungProviders`. */
+  /**
+   * For each provider with limited concurrency, whether abandoned handlers hold all its slots: see
+   * `hungProviders`.
+   */
   readonly hung: ReadonlyMap<Pick<CallStats, 'kind' | 'name'>, boolean>
   readonly storeCalls: readonly CallStats[]
   /** The error codes passed to `expectErrors`. */

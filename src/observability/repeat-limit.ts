@@ -30,7 +30,8 @@ export class RepeatLimit {
     const { level, text, fields } = record
     const { peer, reason, group, leader, voters, name, side, err } = fields
     const about = `${reason} ${group} ${leader} ${voters} ${name} ${side} ${throwSiteOf(err)}`
-    // Use `peer` only if it is a number: an invalid envelope's pid can be any value.
+    // Use `peer` only if it is a number: an invalid envelope's pid can be any value, even one that
+    // cannot be converted to text.
     const key = `${level} ${text} ${typeof peer === 'number' ? peer : typeof peer} ${about}`
     const repetitions = this.#repetitions.get(key)
     if (repetitions === undefined) {

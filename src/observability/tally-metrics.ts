@@ -1,4 +1,7 @@
-/** The metrics of failures, drops and restarts. Most have no samples until the first occurrence. */
+/**
+ * The metrics read from the node's named counters, such as those of failures, drops and restarts.
+ * Most have no samples until the first occurrence.
+ */
 import type { TallyType } from '../common/ports/facilities/tallies.ts'
 import type { Metric, Snapshot } from './metric.ts'
 

@@ -4,14 +4,18 @@
 export const SCOPE = 'rx-cluster'
 
 /**
- * The traced operations. A span is named after its operation and the cluster, as in `send orders`.
+ * The traced operations. By default, a span is named after its operation and the cluster, as in
+ * `send orders`.
  */
 export const OPERATION = {
-  /** Lasts from subscribing to `request` until the reply. */
+  /** Lasts from subscribing to a request or a stream until it ends. */
   request: { name: 'request', type: undefined },
-  /** Lasts from `deliver` until its receipts. For `outbox`, the span ends immediately. */
+  /**
+   * Lasts from `deliver` until its receipts. For `outbox`, `publish` and `track`, the span ends
+   * immediately.
+   */
   send: { name: 'send', type: 'send' },
-  /** The handler of `replyWith` or `handle`. */
+  /** A handler of a request or a stream, or the listener of a topic message. */
   process: { name: 'process', type: 'process' },
 } as const
 

@@ -20,7 +20,7 @@ export interface NodeTracer {
 /** What a span is about. */
 export interface SpanSubject {
   readonly peer: Pid
-  /** The name of the called service. */
+  /** The name of the call's definition, or its NestJS service and pattern. */
   readonly called?: string | undefined
   readonly topic?: string | undefined
   readonly links?: Link[]

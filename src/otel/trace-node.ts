@@ -73,7 +73,10 @@ const startDelivery = guarded((message: OperationMessage): void => {
   if (span !== undefined) openSpans.set(message, span)
 })
 
-/** Traces an outbox send. The span ends at once, because the outbox does not report delivery. */
+/**
+ * Traces a send through `outbox`, `publish` or `track`. The span ends at once, because they do not
+ * report delivery.
+ */
 const send = guarded((message: SendMessage): void => startSend(message)?.end())
 
 /**

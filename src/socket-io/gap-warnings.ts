@@ -18,7 +18,7 @@ export function gapWarnings(
     if (count === 0) return
     const nowMs = environment.monotonicMs()
     for (const [one, lastMs] of lastGapsMs) if (nowMs - lastMs > QUIET_MS) lastGapsMs.delete(one)
-    // Warn only for the first of an overflow's many reports, but for every lost node.
+    // Warn only for the first of an overflow's many reports, but for every loss of a node.
     const isKnown = reason === 'dropped' && lastGapsMs.has(pid)
     lastGapsMs.set(pid, nowMs)
     if (isKnown) return

@@ -9,13 +9,13 @@ interface Known {
   readonly pid: Pid
   silentBeats: number
   /**
-   * Whether the adapter's hub understands rosters (lists of adapters). Older releases need one
-   * heartbeat per adapter.
+   * Whether the adapter's hub is known to understand rosters (lists of adapters). Older releases
+   * need one heartbeat per adapter.
    */
   readsRosters: boolean
 }
 
-/** The adapters that a hub has received messages from, by namespace. */
+/** The adapters that a hub has discovered from incoming messages, by namespace. */
 export class KnownServers {
   readonly #namespaces = new Map<string, Map<ServerId, Known>>()
   readonly #onRemoved: (uid: ServerId, isLost: boolean) => void
@@ -60,8 +60,8 @@ export class KnownServers {
   }
 
   /**
-   * Returns whether a node runs an older release without rosters, and has an adapter for a
-   * namespace.
+   * Returns whether a node has an adapter for a namespace, but has sent no roster (adapter list)
+   * for it. Older releases never send one.
    */
   hasOlder(nsp: string, pid: Pid): boolean {
     const servers = [...(this.#namespaces.get(nsp)?.values() ?? [])]

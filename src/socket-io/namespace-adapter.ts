@@ -43,7 +43,7 @@ export class NamespaceAdapter extends Base implements Member {
     if (this.#isMember) hub.add(this)
     // oxlint-disable-next-line no-underscore-dangle -- Socket.IO names `_opts`
     if (!(namespace as Namespace).server._opts?.connectionStateRecovery) return
-    // Disable this private method, which would append an empty argument to each remote broadcast.
+    // Disable this private method, which would append an empty argument to remote broadcasts.
     Object.assign(this, { addOffsetIfNecessary: noop })
     hub.warn(
       'the Socket.IO option connectionStateRecovery recovers nothing, because no node keeps past ' +

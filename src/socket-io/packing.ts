@@ -18,7 +18,10 @@ export type Packed = readonly [
   parts: readonly Uint8Array[],
 ]
 
-/** The key of the placeholder object that replaces a binary part. Its value is the part's index. */
+/**
+ * The only key of the placeholder object that replaces a binary part. Its value is the part's
+ * index.
+ */
 const PART = '\0part'
 
 /** The schema of the topic. */

@@ -43,7 +43,7 @@ export class Request {
   readonly #startMs = defaultScheduler.now()
   /** The servers whose links were down when the request was sent. */
   #unreached: readonly base.ServerId[] = []
-  /** The servers that have not answered. Undefined until the request is sent. */
+  /** The servers whose answers are still awaited. Undefined until the request is sent. */
   #missing: Set<base.ServerId> | undefined
   /** The servers in `#missing` that are lost. */
   readonly #lost = new Set<base.ServerId>()
@@ -83,8 +83,8 @@ export class Request {
   }
 
   /**
-   * Waits only half of the timeout for servers whose links are down, so that the request can
-   * succeed without them.
+   * Treats servers whose links are still down at half of the timeout as lost, so that the request
+   * can succeed without them.
    */
   waitOutBreaks(): void {
     const leftMs = this.spec.timeoutMs / 2 - Math.max(0, defaultScheduler.now() - this.#startMs)

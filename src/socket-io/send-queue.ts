@@ -1,6 +1,5 @@
 /**
- * Keeps messages in order while the node joins, or while the first request waits to discover the
- * servers.
+ * Keeps messages in order while the node joins, or while a request waits to discover the servers.
  *
  * A `local` request never waits.
  */

@@ -66,7 +66,8 @@ export class Wire {
   readonly #topic: TopicDefinition<typeof isPacked>
   readonly #host: WireHost
   /**
-   * The initial discovery of the running servers. Undefined once all are presumed to have answered.
+   * The initial discovery of the running servers. It is set from `listen` until all are presumed to
+   * have answered.
    */
   #lookup: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
   /**
@@ -87,7 +88,10 @@ export class Wire {
     this.#host = host
   }
 
-  /** Whether this node has just stalled, and other servers may still consider it lost. */
+  /**
+   * Whether requests must wait because this node has just stalled, and other servers may still
+   * consider it lost.
+   */
   get isWaking(): boolean {
     if (!this.flow.mesh.holdsCalls) return false
     this.flow.mesh.noticeStall()
@@ -254,8 +258,8 @@ export class Wire {
     if (isLast) lookup?.answered.add(pid)
     if (lookup === undefined || lookup.isDue) return
     lookup.isDue = true
-    // Check in a later task, because a second hub on that node may send its adapter list in this
-    // task.
+    // Check in a later task, because the adapter list of a second hub on that node may still arrive
+    // in this task.
     runTask(this.flow.mesh.environment, () => {
       lookup.isDue = false
       if (this.knows('')) this.endLookup()
@@ -267,8 +271,8 @@ export class Wire {
     // A count of 0 means that messages were only delayed, and none is missing.
     if (gap.reason === 'lost' && gap.count !== 0) {
       // Forget the node's adapters again, because messages that were still queued here when the
-      // link went down have re-added them. The exception is a healed partition, where this report
-      // only ends a replay. The node is back then, and forgetting its adapters would end the
+      // link went down may have re-added them. The exception is a healed partition, where this
+      // report only ends a replay. The node is back then, and forgetting its adapters would end the
       // requests that wait for them.
       const isBack = this.flow.mesh.peers.get(gap.pid)?.association?.hasResumedSplit === true
       if (!isBack) this.#host.servers.forget(({ pid }) => pid === gap.pid)

@@ -61,8 +61,9 @@ interface Event {
 }
 
 /**
- * The events that wait at stuck instances while another instance is free. They do not count toward
- * `WINDOW`, because they would otherwise hold up later events (head-of-line blocking).
+ * The events that were queued when some instances were found stuck while another was free. They do
+ * not count toward `WINDOW`, because they would otherwise hold up later events (head-of-line
+ * blocking).
  */
 interface BlockedEvents {
   readonly stuck: ReadonlySet<Pid>
@@ -89,7 +90,7 @@ export class DecoupledEvents {
   #blocked: BlockedEvents | undefined
   #count = 0
   #turn = Promise.resolve()
-  /** The number of polls since an event last succeeded or failed. */
+  /** The number of polls since a queued event last ended, or blocked events were found. */
   #quietPolls = 0
   #polling = Subscription.EMPTY
   #hasWarned = false
@@ -284,7 +285,7 @@ export class DecoupledEvents {
 
   /**
    * Fails the events whose instances are lost. A merely busy instance is awaited until it is
-   * declared lost.
+   * declared lost, which removes its offer.
    */
   #dropStranded(): void {
     const { peers } = this.#flow.mesh
@@ -302,7 +303,8 @@ export class DecoupledEvents {
 }
 
 /**
- * Describes why an event was dropped, without the advice of stream errors, which does not fit Nest.
+ * Describes why an event was dropped. It replaces the message of `NOT_SERVED`, whose advice does
+ * not fit a Nest service.
  */
 function reasonOf(error: unknown): string {
   if (isClusterError(error, 'NOT_SERVED')) return 'it has no reachable instance'

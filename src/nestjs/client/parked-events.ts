@@ -2,9 +2,10 @@
  * With `maxStallMs`, events for a silent instance are parked (held back) for as long as
  * `OfflineQueues` keeps that instance's messages.
  *
- * Parking begins when an instance is lost. All events in flight are then withdrawn together: if
- * they timed out one by one, later events could overtake them. An event that was already sent may
- * have run, so it is resent only to the same process, which deduplicates it: see `TakenEvents`.
+ * Parking begins when an instance is lost. The affected events in flight are then withdrawn
+ * together: if they timed out one by one, later events could overtake them. An event that was
+ * already sent may have run, so it is resent only to the same process, which deduplicates it: see
+ * `TakenEvents`.
  *
  * If the client is not decoupled and another instance is healthy, an already sent event fails with
  * `PEER_DOWN` instead.
@@ -59,18 +60,18 @@ interface Event extends Sending {
   readonly attempts: Attempts
   readonly context: Context
   /**
-   * Receives the result for `emit`. Undefined once `emit` has completed; the event then counts
-   * toward `topicBufBytes`.
+   * Settles the promise of `ParkedEvents.send`. Undefined once the sender no longer waits; the
+   * event then counts toward `topicBufBytes`.
    */
   emitter: Sending['sender'] | undefined
-  /** Open while the event is being resent after its `emit` has completed. */
+  /** Open while the event is being resent and its sender no longer waits. */
   resent: Subscription | undefined
 }
 
 /** A non-empty group of events that wait for the same process, or for any with the same pattern. */
 interface Lane {
   readonly awaited: Event[]
-  /** The events whose `emit` has completed. */
+  /** The events whose sender no longer waits. */
   readonly kept: Event[]
 }
 
@@ -110,7 +111,7 @@ export class ParkedEvents {
     this.#dropped = new DroppedEvents(flow, `the silent service "${service}"`)
   }
 
-  /** The size of the events whose `emit` has completed. */
+  /** The size of the parked or resent events whose sender no longer waits. */
   get keptBytes(): number {
     return this.#keptBytes
   }
@@ -258,7 +259,7 @@ export class ParkedEvents {
   }
 
   /**
-   * Completes the pending `emit` calls of a lane, so that no sender or `close` waits for a silent
+   * Releases the senders of a lane's events, so that no sender or `close` waits for a silent
    * instance.
    */
   #keep(key: string, { awaited, kept }: Lane): void {
@@ -324,7 +325,7 @@ export function parkingClientOf(
   return { watch, all, isDecoupled, track }
 }
 
-/** Returns the error for an event that was sent to an instance that never came back. */
+/** Returns the error for an event that was sent to an instance that has since been lost. */
 export function mayHaveTaken({ pid }: RecordOwner): Error {
   return withoutStack('PEER_DOWN', `peer ${pid} was lost, and may have taken the event`)
 }

@@ -36,7 +36,7 @@ type Reply = (packet: WritePacket) => void
 const NO_SERVICE = '_NONE'
 /**
  * Maximum number of unhandled patterns with their own warning or meter. Dynamic patterns must not
- * flood the log or use up the node's 256 meters.
+ * flood the log or use up the node's 256 caller meters.
  */
 const UNSERVED_MAX = 32
 
@@ -56,7 +56,7 @@ export class PatternCaller {
   readonly #meters: PatternMeters
   /** The unhandled patterns that have their own meter. */
   readonly #unserved = new Set<string>()
-  /** The patterns whose dropped events have already caused a warning. */
+  /** The still unhandled patterns whose dropped events have already caused a warning. */
   readonly #dropped = new Set<string>()
   /** The patterns already warned about because several services handle them. */
   readonly #contested = new Set<string>()
@@ -106,7 +106,7 @@ export class PatternCaller {
   }
 
   /**
-   * Sends an event to each matching service. Like a broker, it does not wait for a service to
+   * Sends an event to each matching handler. Like a broker, it does not wait for a service to
    * start.
    */
   emit(packet: ReadPacket): Promise<void> {

@@ -119,7 +119,10 @@ export class ServiceCaller {
     return this.sendText(outgoingOf(packet, requestKindOf(this.#options)), callback)
   }
 
-  /** Resolves once an instance has accepted the event or, if decoupled, once it is queued. */
+  /**
+   * Resolves once the event is queued (if decoupled), published (if fan-out), or else accepted by
+   * an instance.
+   */
   emit(packet: ReadPacket): Promise<void> {
     return this.emitText(outgoingOf(packet, EVENT), false)
   }
@@ -129,7 +132,7 @@ export class ServiceCaller {
     return [this]
   }
 
-  /** The service's name while events are in flight to it; otherwise empty. */
+  /** The service's name while it has yet to confirm some events; otherwise empty. */
   get awaited(): readonly string[] {
     return this.#events.isIdle ? [] : [this.#name]
   }
@@ -218,8 +221,7 @@ export class ServiceCaller {
   }
 
   /**
-   * Returns an error if the event can never be delivered: it is too large or invalid, or the node
-   * is closed.
+   * Returns an error if the event can never be delivered: it is too large, or the node is closed.
    */
   #refusalOf({ text }: Outgoing): ClusterError | undefined {
     const { pid, codec, limits } = this.#flow.mesh
@@ -230,8 +232,8 @@ export class ServiceCaller {
   }
 
   /**
-   * Adds the pattern to an error. Stream errors name only the service, which a caller by pattern
-   * does not know.
+   * Adds the pattern to the error of a call by pattern. Stream errors name only the service, which
+   * such a caller does not know.
    */
   #naming(error: unknown, { subject }: Outgoing, isRequest = false): unknown {
     if (subject === undefined || !isClusterError(error) || error.code === 'CLOSED') return error
@@ -279,8 +281,8 @@ export class ServiceCaller {
         // Give the provider a grace period. Otherwise an instance that wakes from a stall without a
         // connection would abort some events, but run later ones.
         providerGraceMs: attempts && Math.max(GRACE_MS, timing.graceMs),
-        // Let the call outlast its timeout: a handler that blocks its event loop cannot acknowledge
-        // the call, and may take any time.
+        // With the default timeout, or for a decoupled event, keep waiting for the chosen instance:
+        // a handler that blocks its event loop cannot accept the call, and may take any time.
         outlastsTimeout: timeoutMs === undefined || (decoupled && meter.kind === 'event'),
         isSheddable: timeoutMs !== undefined && meter.kind === 'request',
         isFailure: endsWithError,
@@ -323,8 +325,8 @@ export function requestKindOf({ decoupled }: CallerOptions): Kind {
 }
 
 /**
- * Builds the error message of Nest's NATS client, which exception filters match up to the
- * parenthesis.
+ * Builds the error message of Nest's NATS client. Exception filters look for its words, and cut it
+ * at the parenthesis.
  */
 export function emptyResponse(subject: string, problem: string): string {
   return `Empty response. There are no subscribers listening to that message ("${subject}"): ${problem}`

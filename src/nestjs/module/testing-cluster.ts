@@ -48,7 +48,9 @@ export class TestingCluster {
     return node
   }
 
-  /** Returns the pid of the node that hosts the store: the first caller that is still open. */
+  /**
+   * Returns the pid of the node that hosts the store. `node` becomes the host if no open node is.
+   */
   replicaFor(node: ClusterNode): Pid {
     if (this.#replica?.isClosing !== false) this.#replica = node
     return this.#replica.pid

@@ -18,8 +18,8 @@ export function untilCancelled(
   if (returnedObservable === undefined || call.closed) return result.pipe(takeUntil(cancelled))
   return result.pipe(
     takeUntil(returnedObservable.pipe(switchMap(() => cancelled))),
-    // After a cancellation, stop at the second value: an interceptor may turn a promise's value
-    // into an endless stream.
+    // After a cancellation, stop at any value but the first: an interceptor may turn a promise's
+    // value into an endless stream.
     takeWhile((_, index) => index === 0 || !call.closed),
   )
 }

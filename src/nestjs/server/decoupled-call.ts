@@ -1,5 +1,6 @@
 /**
- * Keeps a decoupled request's handler running after its caller has unsubscribed, as on a broker.
+ * Lets a decoupled request's handler run until its first value even if its caller has unsubscribed,
+ * as on a broker.
  */
 import { type Observable, Subscription, merge, timer } from 'rxjs'
 import { CallContext } from '../../common/handlers/handler-context.ts'

@@ -89,7 +89,8 @@ export class EventQueues {
 
   /**
    * Removes a waiting event, so that it can be handed over to another instance.
-   * @returns the event and a callback that drops or requeues it; undefined if no event may leave
+   * @returns the event and a callback that drops or requeues it; undefined if no queue's first
+   *   event may leave
    */
   lend(
     mayLeave: (text: string) => boolean,

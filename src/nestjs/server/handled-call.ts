@@ -1,6 +1,6 @@
 /**
- * Records metrics and traces for the outcome of one message or event. Nest returns errors as
- * values.
+ * Records metrics and traces for the outcome of one message or event. The stream cannot, because it
+ * sees a handler's error as a value.
  */
 import type { Subscription } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'

@@ -9,8 +9,8 @@ import type { Packet } from '../shared/service.ts'
  */
 const IDS_MAX = 2 * IN_FLIGHT_MAX
 /**
- * Maximum number of senders to remember: the size of the largest tested cluster. The least recently
- * seen sender is evicted first.
+ * Maximum number of senders to remember: about the size of the largest cluster tested without NATS.
+ * The least recently seen sender is evicted first.
  */
 const SENDERS_MAX = 1_024
 
@@ -22,7 +22,10 @@ interface Taken {
   highest: number
 }
 
-/** The latest event ids that a server has accepted from each client with `maxStallMs`. */
+/**
+ * The latest event ids that a server has accepted from each sender that can resend events (see
+ * `maxStallMs`).
+ */
 export class TakenEvents {
   readonly #senders = new Map<string, Taken>()
   /** Caches the last sender, which saves a map lookup for most events. */

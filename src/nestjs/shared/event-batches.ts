@@ -1,6 +1,6 @@
 /**
  * Batches events during a flood, because a call costs more than a small event. An instance starts a
- * whole batch at once, so only patterns whose handlers have proved quick are batched.
+ * whole batch at once, so a pattern is batched only once its events are being confirmed quickly.
  */
 import { Observable, type Subscriber, Subscription, isEmpty } from 'rxjs'
 import { invalidRequest } from '../../common/handlers/reply-error.ts'
@@ -16,8 +16,8 @@ const EVENTS_MAX = 16
 /** Longer events are not batched, since their text costs more than the call. */
 const LENGTH_MAX = 2_048
 /**
- * A flood is this many confirmed events within `FLOOD_MS`. That rate proves that a handler takes
- * under 1 ms.
+ * A flood is this many confirmed events within `FLOOD_MS`. That rate suggests that a handler blocks
+ * its event loop for under 1 ms.
  */
 const FLOOD_EVENTS = 256
 const FLOOD_MS = 100

@@ -11,7 +11,7 @@ import { isClusterError } from '../../common/model/cluster-error.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 
-/** Half of the stream limit per peer, which leaves room for requests. */
+/** Half of the default stream limit per peer, which leaves room for requests. */
 export const IN_FLIGHT_MAX = 2_048
 /** The estimated memory overhead of a waiting event, in addition to its text. */
 export const EVENT_BYTES = 512

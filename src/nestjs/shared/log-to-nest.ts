@@ -56,7 +56,10 @@ function lineOf({ text, fields }: LogRecord): string {
   return details.length === 0 ? text : `${text} (${details.join(', ')})`
 }
 
-/** Returns the stack trace to log, or nothing for a `ClusterError` whose message is enough. */
+/**
+ * Returns the stack trace to log, if any. It is omitted for a `ClusterError` whose message is
+ * enough, since that stack only leads into the library.
+ */
 function stackOf(error: unknown): string {
   return saysAll(error) || throwSiteOf(error) === '' ? '' : `\n${describeThrown(error)}`
 }

@@ -4,7 +4,7 @@ import { ChurnSet } from '../../common/base/churn-map.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
 
 interface NodeUsers {
-  /** The number of senders that can resend events, used to give each a unique name. */
+  /** The number of `ParkedEvents` senders created so far, used to give each a unique name. */
   senders: number
   readonly servers: Set<{ close(): Promise<void> }>
   /** The waiting events of each server. */

@@ -34,7 +34,7 @@ export interface Packet {
   readonly data?: unknown
   readonly metadata?: Record<string, string> | undefined
   readonly isEvent?: true | undefined
-  /** Set on a request whose handler keeps running if the caller unsubscribes. */
+  /** Set on a request whose handler may keep running if the caller unsubscribes. */
   readonly isDecoupled?: true | undefined
   /** Together with the sender's name `from`, identifies an event that may be resent. */
   readonly id?: number | undefined
