@@ -9,8 +9,8 @@ import type { Association, Greeting, Loss } from './association.ts'
 import type { StallClock } from './stall-clock.ts'
 
 /**
- * The most lost processes to remember, since crashed ones never return. Covers the largest tested
- * cluster.
+ * The most lost processes to remember, since crashed ones never return. Covers the largest cluster
+ * tested without NATS.
  */
 const LOST_PROCESSES_MAX = 1_024
 
