@@ -11,6 +11,7 @@ import type {
 import { fateOf, isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
 import { parseCallFault } from '../../simulation/faults/call-syntax.ts'
 import { renderFault } from '../../simulation/faults/fault-syntax.ts'
+import { lateStartsIn } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import { type Counts, type ExploreWarning, sumOf } from '../../simulation/run-stats/counts.ts'
 import { type Suspicions, joinSuspicions } from '../../simulation/run-stats/hints.ts'
@@ -149,9 +150,12 @@ export class RunCoverage {
    * start do not count.
    */
   #isInterrupted = false
+  /** The nodes that are still waiting for their `late-start` fault. */
+  #unstarted = new Set<Pid>()
 
   observe(world: SimWorld, plan: Plan): void {
     this.#world = world
+    this.#unstarted = new Set(lateStartsIn(plan.faults))
     this.#traceCounts = new TraceCounts(world.runStats, plan)
     world.wholeTrace.subscribe((event) => this.#note(event))
   }
@@ -189,8 +193,8 @@ export class RunCoverage {
     else if (event.type === 'paused') this.#situations.add('pause')
     else if (event.type === 'timer') this.commanded(event.pid)
     else if (event.type === 'started' && !event.isReopened) {
-      // Count this as a restart, because first starts precede the trace (except a `late-start`).
-      this.#situations.add('restart')
+      // Count this as a restart unless it is a `late-start`. Other first starts precede the trace.
+      if (!this.#unstarted.delete(event.pid)) this.#situations.add('restart')
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {
       const [, , name] = event.fault.split(' ')
