@@ -55,7 +55,7 @@ export interface Issuer {
   readonly keyFile: string
 }
 
-/** Returns the CA files in a directory that `createCertificates` has written. */
+/** Returns the paths of the CA's files in a certificate directory. */
 export function issuerIn(directory: string): Issuer {
   return { certFile: certificateFilesIn(directory).caFile, keyFile: join(directory, 'ca.key') }
 }
@@ -137,7 +137,7 @@ export async function recordPids(directory: string, pids: Iterable<Pid> = []): P
 
 /**
  * Writes a certificate and a key per pid, and then calls `use`. The directory's CA signs them, and
- * is created if missing. Overwrites nothing, and leaves no file behind on failure.
+ * is created if missing. Overwrites nothing, and leaves no file behind if signing or `use` fails.
  */
 export async function createCertificates(
   cluster: string,

@@ -69,7 +69,7 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
   const secrets = await readSecrets(sources, process.env, takesText)
   const keys = memberKeys(config, secrets)
   const warnings = nodes.flatMap(endpointWarnings)
-  // Warn if a secret's environment variable is set, but a node ignores it and runs without keys.
+  // Warn if a node runs without keys although an environment variable sets a secret or certificate.
   const [plain] = keys === undefined || takesText ? unneeded : []
   const ignored = plain && ignoredVariables(plain.pid, plain.bind)
   if (ignored) warnings.push(ignored)

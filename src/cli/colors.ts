@@ -27,7 +27,7 @@ const FIRST_WORDS: readonly (readonly [RegExp, Meaning])[] = [
 // Reuse commander's color detection: NO_COLOR, FORCE_COLOR, then whether the stream is a terminal.
 const { getOutHasColors, getErrHasColors } = new Command().configureOutput()
 
-/** Styles a text for a stream. Adds no escape codes in pipes or with NO_COLOR. */
+/** Styles a text if colors are enabled for the stream. By default, only a terminal has them. */
 export function paint(meaning: Meaning, text: string, stream: NodeJS.WriteStream): string {
   const hasColors = stream === process.stderr ? getErrHasColors : getOutHasColors
   if (hasColors?.() !== true) return text

@@ -70,7 +70,7 @@ function lacksDescriptors(error: unknown): error is Error {
 }
 
 /**
- * Writes an output file given on the command line.
+ * Writes an output file of a command.
  * @throws CommandError with advice on what to do
  */
 export async function writeOutput(path: string, text: string, mode?: number): Promise<void> {
@@ -83,7 +83,7 @@ export async function writeOutput(path: string, text: string, mode?: number): Pr
 
 /**
  * Replaces a file atomically, by renaming a temporary file. Follows a symbolic link, and keeps the
- * mode and the owner.
+ * mode and, if permitted, the owner.
  */
 export async function replaceFile(path: string, text: string): Promise<void> {
   const target = await realpath(path).catch(() => path)

@@ -7,7 +7,9 @@ export const EXIT = {
   failed: 1,
   /** The command line is wrong. */
   usage: 2,
-  /** The config, a key or the recording is invalid, or the pid is not in the config. */
+  /**
+   * The config, a key, a certificate or the recording is unusable, or the pid is not in the config.
+   */
   config: 3,
   /** The node cannot bind its address, or would be exposed without keys. */
   address: 4,

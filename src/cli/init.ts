@@ -34,7 +34,7 @@ const PORT_DEFAULT = 7001
  * The pids that CLI commands connect as. There are two, so that one can run beside `store watch`.
  */
 const CLIENT_PIDS = [1000, 1001]
-/** The offset of the clients' ports. It leaves the ports after the nodes' free for `--add`. */
+/** The offset of the clients' ports from the first node's port. It leaves room for `--add`. */
 const CLIENT_PORT_OFFSET = 100
 
 const SECRET_FILE = 'cluster.secret'
@@ -179,13 +179,14 @@ async function init(path: string, options: InitOptions): Promise<void> {
     ...peers,
     ...(hasClients ? clientsOn(scheme, hosts[0] ?? LOCAL_HOST, peers) : []),
   ]
-  // Validate the config first, to report every mistake before any file is written.
+  // Validate the config first, to report its mistakes before any key or config is written.
   const decoded = decodeConfig({
     ...former,
     peers: [...former.peers, ...joining].map(withoutKey),
   })
   const { cluster } = decoded
-  // The certificate directory. Undefined without TLS, or if an external CA issues the certificates.
+  // The directory of the cluster's own CA. Undefined if there are no certificates, or if an
+  // external CA issues them.
   const certificates = certificateDirectory(resolvePaths(decoded, path).tls)
   const tlsDir = certificates && (relative('', certificates) || '.')
   if (tlsDir !== undefined && options.add === true && !existsSync(join(tlsDir, 'ca.crt'))) {
@@ -389,7 +390,7 @@ function keyOption({ keyFile, certFile, secretFile }: NewNode): readonly string[
   return keyFile === undefined || certFile !== undefined ? [] : ['--key', keyFile]
 }
 
-/** The commands that copy the updated config to the machines of existing nodes. */
+/** The commands that copy the updated config to the remote machines that get no new node. */
 function copies(
   path: string,
   former: readonly MemberConfig[],
@@ -414,7 +415,10 @@ function remote(path: string, node: NewNode): readonly string[] {
   ]
 }
 
-/** The commands that copy a node's config and TLS files to its machine, and start it there. */
+/**
+ * The commands that copy a node's config and any generated TLS files to its machine, and start it
+ * there.
+ */
 function remoteWithTls(path: string, node: NewNode, { tls }: ListConfig): readonly string[] {
   const { pid, host, certFile, keyFile = '' } = node
   const target = isIPv6(host) ? `[${host}]` : host

@@ -13,7 +13,7 @@ export function programName(script = process.argv[1] ?? '', directory = process.
   return `node ${quotedPath(path.length < script.length ? path : script)}`
 }
 
-/** Returns a path with `/` as its separator, which every OS and shell accepts. */
+/** Returns a path with `/` as its separator, which Windows accepts too. */
 export function portablePath(path: string): string {
   return IS_WINDOWS ? path.replaceAll('\\', '/') : path
 }
@@ -46,7 +46,7 @@ function quotedForSh(word: string): string {
 /** Uses double quotes, the only kind that both cmd.exe and PowerShell understand. */
 function quotedForWindows(word: string): string {
   if (/^[\w+:./-]+$/.test(word)) return word
-  // Both shells expand `%name%` or `$name` inside quotes, so put a quote between the sign and the
-  // name.
+  // Put a quote between `%` or `$` and a name, because cmd.exe expands `%name%` and PowerShell
+  // expands `$name` even inside quotes.
   return /[$%]/.test(word) ? word.replace(/[^\p{L}\w+:./-]+/gu, '"$&"') : `"${word}"`
 }

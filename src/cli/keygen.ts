@@ -1,4 +1,7 @@
-/** `rx-cluster keygen`: creates public keys for the config, and writes the secret keys to files. */
+/**
+ * `rx-cluster keygen`: creates key pairs, certificates or a cluster secret. Secrets go only to
+ * files.
+ */
 import { Command } from 'commander'
 import { CommandError, replaceFile } from './errors.ts'
 import { createKeyFiles, keyFileOf, writeSecret } from './key-files.ts'
@@ -97,9 +100,9 @@ function conflictOf(options: KeygenOptions): string | undefined {
 interface Created {
   /** What `--json` prints. */
   readonly result: object
-  /** What is printed without `--json`. */
+  /** What is written to stdout without `--json`. */
   readonly text: string
-  /** A note for stderr about where the secrets are. */
+  /** A note for stderr, such as where the new files are. */
   readonly note: string
 }
 
@@ -117,7 +120,7 @@ async function createShared(path: string): Promise<Created> {
   return { result: { secretFile: path }, text: '', note }
 }
 
-/** Creates a key pair per pid, or updates the certificates of a TLS config. */
+/** Creates a key pair per pid. For a TLS config, it updates the certificates or the CA instead. */
 async function createAll(configPath: string, options: KeygenOptions): Promise<Created> {
   const { dir = 'keys', write = false } = options
   const config = await readConfig(configPath)

@@ -36,10 +36,11 @@ const UNAVAILABLE: ReadonlyMap<ErrorCode, string> = new Map([
 ])
 
 /**
- * Opens the node with the pid from `--as`, or else the first occasional client that is free on this
+ * Opens the node with the pid from `--as`, or else as an occasional client that is free on this
  * host. If `config` is a `join:` target, joins that cluster instead.
  *
- * @throws UsageError if the config has no occasional client; ClusterError as `createNode` does
+ * @throws UsageError if neither `--as` nor the config gives a pid; ClusterError as `createNode`
+ *   does
  */
 export async function openClient(config: string, options: ClientOptions): Promise<ClusterNode> {
   if (isJoinTarget(config)) return openJoinedClient(config, options)

@@ -32,8 +32,8 @@ export async function addCa(directory: string): Promise<void> {
 }
 
 /**
- * Removes all CAs except the one for `ca.key`. Throws if a node's certificate still needs an old
- * CA.
+ * Removes all CAs except the one for `ca.key`. Throws if a node certificate in the directory still
+ * needs an old CA.
  */
 export async function dropOldCas(
   directory: string,

@@ -153,7 +153,8 @@ function remove(
       if (wasMissing) console.error(`there is no key ${jsonLine(key)}. ${LOCKS_STAY}`)
       return printRevision({ revision }, options)
     }
-    // Apply the timeout only to reaching the store, since deleting in parts may take longer.
+    // With `--in-parts`, apply the timeout only to reaching the store, since the deletion may take
+    // longer.
     if (options.inParts === true) await first(store.list(key, { limit: 1 }))
     const done = await (options.inParts === true
       ? firstValueFrom(store.deletePrefix(key, { atomic: false }))

@@ -170,7 +170,8 @@ function printEvents(node: ClusterNode, format: LineFormat): { readonly count: n
     const line = format.event(event)
     if (line !== undefined) console.log(line)
   }
-  // Print the current link states, since their events were emitted before this subscription.
+  // Print the link states that changed before this subscription, since their events are not
+  // replayed.
   for (const [pid, { state, reason }] of node.links.value)
     if (state !== 'connecting') print({ type: 'link', pid, state, reason })
   node.events.subscribe(print)

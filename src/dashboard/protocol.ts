@@ -12,7 +12,7 @@ export const SAMPLE_MS = 250
 
 /**
  * A sample of one envelope, or of the error that a failed call has sent or received. `headers`,
- * `body` and `error` are included only with the `payloads` option.
+ * `bytes`, `body` and `error` are included only with the `payloads` option.
  */
 export interface EnvelopeSample {
   readonly type: 'sent' | 'received' | 'dead'
@@ -23,7 +23,7 @@ export interface EnvelopeSample {
   readonly msgId: number
   readonly re?: number | undefined
   readonly isError?: boolean
-  /** For a failed call, its name and error code. `msgId` is then the call's id. */
+  /** For a failed call, its name and, if known, its error code. `msgId` is then the call's id. */
   readonly call?: string
   readonly error?: string | undefined
   readonly reason?: DeadReason

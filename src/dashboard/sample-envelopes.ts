@@ -69,7 +69,10 @@ function sampleFailures({
   )
 }
 
-/** Samples one channel. It detaches itself once the period's budget is spent. */
+/**
+ * Samples one channel, or the node's own inbox and outbox. It detaches itself once the period's
+ * budget is spent.
+ */
 class Sampler implements Probe {
   readonly #watched: WatchedNode
   readonly #point: TapPoint

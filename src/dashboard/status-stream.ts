@@ -46,8 +46,8 @@ const PROBE_MS = 50
 const TEXT_MAX = 1_000
 const LOCKS_TIMEOUT_MS = 5_000
 /**
- * Pause between lock listings, per lease. Listing takes longer with more leases, so large stores
- * are polled less often.
+ * Minimum time between lock listings, per lease in the store. Listing takes longer with more
+ * leases, so large stores are polled less often.
  */
 const PAUSE_MS_PER_LEASE = 0.2
 

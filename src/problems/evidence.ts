@@ -25,7 +25,7 @@ export interface NodeReport {
 /** Everything that one observer (a dashboard or a node) knows at one moment. */
 export interface Evidence {
   readonly nodes: readonly NodeReport[]
-  /** Each node's statuses from the last seconds, oldest first. */
+  /** Each node's recent statuses, oldest first. */
   readonly recent: ReadonlyMap<Pid, readonly NodeStatus[]>
   /** Maps each duplicate pid to the endpoints of the processes that recently claimed it. */
   readonly claims: ReadonlyMap<Pid, readonly string[]>

@@ -6,7 +6,7 @@ export interface Diagnosis<Detail> {
   /** The kind of problem. With `subject` (or else `pids`), it identifies a problem over time. */
   readonly type: string
   readonly subject?: string | undefined
-  /** The subject that `health` reports, if `subject` is a compound key rather than a plain name. */
+  /** The subject that `health` reports in place of `subject`, which may be a compound key. */
   readonly name?: string | undefined
   /**
    * Distinguishes the cases of one type. `health` exposes it, so released values must not change.

@@ -28,8 +28,8 @@ export interface NodeCalls extends CallName {
   readonly errors: ReadonlyMap<string, number>
   readonly lastError: string | undefined
   /**
-   * How long calls have been running without any result. `waitingMs` is how long calls have been
-   * queued.
+   * How long calls have been running without any result. `waitingMs` is how long the queue of calls
+   * has been non-empty.
    */
   readonly stuckMs: number
   readonly waitingMs: number
@@ -118,7 +118,7 @@ function quantile(durations: ReadonlyMap<number, number>, rank: number): number 
 }
 
 /**
- * Returns an empty report per handler, which covers idle handlers and releases without call
+ * Returns a placeholder report per handler, which covers idle handlers and releases without call
  * metrics.
  */
 function offeredBy({ services, calls }: NodeStatus): CallReport[] {

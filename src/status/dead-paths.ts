@@ -1,8 +1,8 @@
 /**
  * Finds dead paths: connections for streams and topics that have failed while the main link is up.
  *
- * A path recovers when the peer answers, or a new connection has worked for 8 s. Peers that have
- * closed, or do not use the path, are ignored.
+ * A path recovers when its connection works again, or a new connection has worked for 8 s. Peers
+ * that have closed, or do not use the path, are ignored.
  */
 import type { Links } from '../common/model/peer.ts'
 import type { Flow } from '../services/flow/flow.ts'

@@ -13,7 +13,7 @@ import type { LockReport, ReplicaReport, ReplicaWarning } from '../raft/replicat
 /** How often a node reports its status. */
 export const STATUS_MS = 1_000
 
-/** The number of statuses for which envelopes must stay queued to count as a backlog. */
+/** The number of statuses for which envelopes must stay undelivered to count as a backlog. */
 export const BACKLOG_REPORTS = 3
 
 /** The state of one link. A compact tuple, because there is one per pair of nodes. */
@@ -54,12 +54,14 @@ export interface CallReport extends Pick<
   'side' | 'kind' | 'name' | 'running' | 'waiting' | 'durationMs'
 > {
   readonly durations: readonly (readonly [upperMs: number, count: number])[]
-  /** The failed calls by error code, except for the codes passed to `expectErrors`. */
+  /**
+   * The failed calls by error code, without expected codes such as those passed to `expectErrors`.
+   */
   readonly errors: readonly (readonly [code: string, count: number])[]
   readonly lastError?: string | undefined
   /**
-   * How long calls have been running without any result. `waitingMs` is how long calls have been
-   * queued.
+   * How long calls have been running without any result. `waitingMs` is how long the queue of calls
+   * has been non-empty.
    */
   readonly stuckMs?: number
   readonly waitingMs?: number
@@ -113,7 +115,8 @@ export interface ReplicaSummary
 }
 
 /**
- * A snapshot of one node. Counters cover all channels since its start, excluding dashboard traffic.
+ * A snapshot of one node. Counters are totals since its start. `sent`, `received` and `inFlight`
+ * cover all channels, but exclude dashboard traffic.
  */
 export interface NodeStatus {
   /** The time of the status, on the node's monotonic clock. */
@@ -131,8 +134,8 @@ export interface NodeStatus {
   readonly deadLetters: readonly DeadSample[]
   readonly replicas: readonly ReplicaSummary[]
   /**
-   * The running handlers per service, named like `stream ticks`, `request price` or, in NestJS,
-   * `event orders/created`.
+   * The number of running handlers per service, named like `stream ticks`, `request price` or, in
+   * NestJS, `event orders/created`.
    */
   readonly services: readonly (readonly [name: string, running: number])[]
   /** The time since the previous status. */
@@ -140,11 +143,14 @@ export interface NodeStatus {
   readonly process?: ProcessStatus
   readonly calls?: readonly CallReport[]
   readonly backlogs?: readonly Backlog[]
-  /** The number of dead letters, excluding expired and cancelled envelopes and Raft traffic. */
+  /**
+   * The number of dead letters, without expired or cancelled envelopes, and without Raft and store
+   * traffic.
+   */
   readonly lost?: number
-  /** The number of the application's envelopes that have expired. */
+  /** The number of expired envelopes, without Raft and store traffic. */
   readonly expired?: number
-  /** The total time that the process has stalled. */
+  /** The total duration of the event loop stalls that the node has detected. */
   readonly lagMs?: number
   readonly tallies?: readonly TallyReport[]
   readonly jobs?: readonly JobReport[] | undefined

@@ -18,7 +18,7 @@ import { shorten } from './preview.ts'
 import type { LinkStatus, NodeStatus, ReplicaSummary } from './node-status.ts'
 
 const TEXT_MAX = 1_000
-/** The counters whose totals the dashboard shows. Others are sent only during a burst. */
+/** The counters whose totals the dashboard needs. Others are sent only during a burst. */
 const TOTALS = new Set<TallyType>([
   'published',
   'heard',
@@ -132,7 +132,7 @@ export function presentOf(
   }
 }
 
-/** Counts dead letters. Raft channels are skipped, because Raft resends its messages. */
+/** Counts dead letters. Skips the channels of Raft and the store, which resend their messages. */
 function deadOf(stats: Stats, counts: (reason: DeadReason) => boolean): number {
   const channels = [...(stats.channels ?? [])].filter(([name]) => !isGroupChannel(name))
   const all = [stats, ...channels.map(([, one]) => one)].flatMap((one) => one.deadLetters)
@@ -142,7 +142,8 @@ function deadOf(stats: Stats, counts: (reason: DeadReason) => boolean): number {
 function replicasOf(node: ClusterNode, allowsPayloads: boolean): ReplicaSummary[] {
   return replicaReports(node).map((report) => {
     const { state, commitIndex, appliedIndex, commitLag } = report
-    // Hide replica and snapshot errors unless payloads are allowed: only they can quote user data.
+    // Hide the errors of failed replicas and snapshots unless payloads are allowed. They are the
+    // only texts that can quote user data.
     const isShown = allowsPayloads || state !== 'failed'
     const problem = isShown && report.problem ? shorten(report.problem, TEXT_MAX) : undefined
     const warnings = report.warnings.map(({ problem: text, ...warning }) =>

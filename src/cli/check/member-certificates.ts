@@ -17,8 +17,9 @@ export interface MemberCertificate {
 }
 
 /**
- * Validates the certificates as a starting node would, but only warns about files that the
- * application or another machine may supply. Returns undefined without TLS.
+ * Validates the certificates as a starting node would. A node's missing certificate or key is at
+ * most a warning, since the application or another machine may supply it. Returns undefined without
+ * TLS.
  */
 export async function memberCertificates(
   config: Config,

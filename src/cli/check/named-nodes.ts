@@ -1,4 +1,4 @@
-/** The nodes that a config lists. */
+/** The nodes that a config describes. */
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Config, Member } from '../../node/config/config.ts'

@@ -1,7 +1,7 @@
 /** Describes a program's commands and options for the completion scripts. */
 import type { Argument, Command, Option } from 'commander'
 
-/** How to complete a value: as a path, not at all, or from a list of choices. */
+/** The kind of a value: a path, one of a list of choices, or anything else. */
 export type ValueKind = 'path' | 'other' | readonly string[]
 
 /** An option, with its short and long flags. */

@@ -6,7 +6,7 @@ export class DeliveryCount {
   readonly #peers: number
   /** The number of messages per sender. */
   readonly messages: number
-  /** A flag per received sequence number, keyed by receiver and sender. */
+  /** A flag per sequence number (1 once received), keyed by receiver and sender. */
   readonly #receivedFlags = new Map<string, Uint8Array>()
   readonly #receivedCounts: number[]
   delivered = 0

@@ -16,7 +16,7 @@ export interface PeerProgress {
 
 /** Prints progress until `end` is called. */
 export interface ProgressView {
-  /** Prints a line, except on a terminal, where the table shows the same information. */
+  /** Prints a line, except on a terminal, which shows only the table. */
   log(line: string): void
   /** Prints the final state. */
   end(): void

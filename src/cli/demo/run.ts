@@ -232,7 +232,10 @@ export class DemoRun {
     this.#changed.next()
   }
 
-  /** Drops the killed process's ranges, and renumbers the rest from 0 for the current phase. */
+  /**
+   * Drops the ranges that the killed process sent, and renumbers the rest from 0 for the current
+   * phase.
+   */
   #counted(ranges: readonly SequenceRange[]): readonly SequenceRange[] {
     return ranges
       .filter(([sender]) => sender !== this.#victim)

@@ -15,7 +15,7 @@ import { firstValueFrom } from 'rxjs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const REPORT_MS = 50
-/** The pause between sends at a steady rate. */
+/** The pause between batches of broadcasts, when sending at a steady rate. */
 const PACE_MS = 10
 
 /** Broadcasting pauses while this many envelopes are queued for one peer. */

@@ -18,7 +18,7 @@ export interface RecordingTimeline {
   readonly lanes: readonly string[]
   /** The first millisecond that is drawn. */
   readonly firstMs: number
-  /** The number of milliseconds in the whole recording that contain an event. */
+  /** The number of milliseconds in the whole recording that contain a mark. */
   readonly activeMsCount: number
 }
 
@@ -90,7 +90,8 @@ function timelineMarks(recording: Recording): readonly TimelineMark[] {
       const { peer, state, reason } = event
       if (reason !== undefined) marks.push({ atMs, lane: peerLaneName(peer), meaning: reason })
       const previous = applyToLinks(linkStates, event)
-      // Draw no "down" mark for a link that was never up. Its reason is already shown.
+      // Draw a "down" mark only if the link was up or unresponsive before. Its reason is marked in
+      // any case.
       const wasUp = previous === 'up' || previous === 'unresponsive'
       if (previous === state || state === 'idle' || (state === 'down' && !wasUp)) continue
     }

@@ -60,7 +60,10 @@ export function printerBeside(backup: string): (text: string) => void {
   return isStandardOutput(backup) ? console.error : console.log
 }
 
-/** Runs `work` with a progress display. On ^C, lets it clean up, and returns undefined. */
+/**
+ * Runs `work` with a progress display. On SIGINT or SIGTERM, lets `work` clean up, and returns
+ * undefined.
+ */
 async function supervise<T>(
   { timeout: timeoutMs }: StoreOptions,
   work: (options: BackupOptions) => Promise<T>,

@@ -12,7 +12,7 @@ import { integerParser } from '../numbers.ts'
 
 const TIMEOUT_MS = 10_000
 
-/** The options shared by all `store` commands. */
+/** The options of the `store` commands that connect to a cluster. */
 export interface StoreOptions extends ClientOptions {
   readonly group: string
   readonly timeout: number

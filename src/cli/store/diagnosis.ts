@@ -24,8 +24,8 @@ export interface Objection {
 }
 
 /**
- * Returns why a change is unsafe, or undefined if the group would keep a working majority
- * throughout.
+ * Returns why a change must not begin, or undefined if it may. For example, the group must keep a
+ * working majority throughout.
  */
 export function objectionTo(survey: Survey, action: MemberAction, pid: Pid): Objection | undefined {
   const { group, voters, learners, nodes } = survey

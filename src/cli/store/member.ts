@@ -72,7 +72,7 @@ async function changeMember(
   const voters = await firstValueFrom(changed).catch((error: unknown) => {
     if (!isClusterError(error, 'REMOTE_ERROR')) throw error
     const { code, message } = error.cause as ClusterError
-    // The new replica answered this command, so a failed `add` means that the members cannot reach
+    // The new replica answered this command, so if `add` fails, the members probably cannot reach
     // it.
     const isUnreached = action === 'add' && code === 'CHANGE_FAILED'
     const advice =
@@ -96,8 +96,8 @@ function changeOf(node: ClusterNode, action: MemberAction, pid: Pid): MemberChan
 }
 
 /**
- * Chooses the member to ask, preferably the leader. @throws CommandError if all run a release that
- * is too old
+ * Chooses a working voter to ask, preferably the leader.
+ * @throws CommandError if all of them run a release that is too old
  */
 export function contactOf(survey: Survey, except?: Pid): Pid {
   const working = workingOf(survey, survey.voters)

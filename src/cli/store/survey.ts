@@ -26,8 +26,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 export type { Survey, Surveyed }
 
 /**
- * How long to wait for other nodes once all members have replied. Nodes without replicas never
- * reply.
+ * How long to wait for other nodes once a leader and all members have replied. Nodes without
+ * replicas never reply.
  */
 const GRACE_MS = 500
 const ANSWER_MS_MAX = 5_000

@@ -60,8 +60,8 @@ export function addDiscoveryOptions(command: Command): Command {
 }
 
 /**
- * Returns the config of the node, and its pid. @throws UsageError if they are missing or
- * conflicting
+ * Returns the config of the node, and its pid.
+ * @throws UsageError if they are missing or conflicting
  */
 export function nodeOf(
   config: string | undefined,

@@ -35,7 +35,7 @@ export interface LineFormat {
   closing(waiting: readonly WaitingFor[]): string
 }
 
-/** The number of envelopes that a peer has not yet accepted. */
+/** The number of envelopes that a peer has not yet acknowledged. */
 export interface WaitingFor {
   readonly pid: number
   readonly envelopes: number

@@ -44,7 +44,7 @@ export function Topics({ nodes }: Props): VNode {
 }
 
 /**
- * Returns a topic's dropped messages. Returns null rather than 0 if a listener predates 0.15.0,
+ * Counts a topic's dropped messages. Returns null rather than 0 if a listener predates 0.15.0,
  * which added the counter.
  */
 function droppedOf(totals: Totals, name: string): number | null {

@@ -1,6 +1,6 @@
 /**
- * Display names of nodes. A `joinCluster` instance is shown by its host, because its pid is only a
- * hash.
+ * Display names of nodes. If `joinCluster` gave a node a hashed or random pid, the node is shown by
+ * its host.
  */
 import { type VNode, createContext } from 'preact'
 import { useContext } from 'preact/hooks'

@@ -37,7 +37,7 @@ const CLAIM_MS = 60_000
 
 /** The state that all browsers share. */
 export class ClusterWatch {
-  /** The pids that the client knew at the start. */
+  /** The pids that the client knew at the start, without occasional clients. */
   readonly pids: readonly Pid[]
   /** Emits once a second while `run` is subscribed to. */
   readonly ticks = new Subject<void>()
@@ -176,7 +176,7 @@ function totalOf(nodes: readonly NodeView[]): Measures | undefined {
   return { sent: total('sent'), received: total('received'), inFlight: total('inFlight'), ...times }
 }
 
-/** Returns whether the client joined with `joinCluster`, rather than a config. */
+/** Returns whether `joinCluster` chose the client's pid, which means that there is no config. */
 function hasJoined(client: ClusterNode): boolean {
   return servicesOf(client)?.hasChosenPid === true
 }

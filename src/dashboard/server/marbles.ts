@@ -64,8 +64,8 @@ export function textOf(body: Uint8Array, channel: string | undefined): string {
 }
 
 /**
- * Formats a message's heading, without the flow control counters that would push its values out of
- * sight.
+ * Formats a message's heading. Omits the flow control counters that would push a call's values out
+ * of sight.
  */
 function headingOf([type, ...fields]: Fields): string {
   const [id, , , service, , headers] = fields

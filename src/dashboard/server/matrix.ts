@@ -8,7 +8,7 @@ export type LinkKind = 'up' | 'idle' | 'connecting' | 'down' | 'one-way' | 'unkn
 export interface Cell {
   readonly kind: LinkKind
   readonly text: string
-  /** Whether the link has failed although both of its nodes are running. */
+  /** Whether the link has failed although neither of its nodes is known to be down. */
   readonly isCut: boolean
 }
 

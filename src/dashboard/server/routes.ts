@@ -21,7 +21,10 @@ const FILES = {
   'LICENSES.txt': 'text/plain',
 }
 
-/** Loads the page's files, and returns the request handler. `?node=` defaults to the lowest pid. */
+/**
+ * Loads the page's files, and returns the request handler. `?node=` defaults to the lowest pid
+ * known at the start.
+ */
 export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route {
   const files = new Map(
     Object.entries(FILES).map(([name, type]) => {

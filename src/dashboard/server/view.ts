@@ -30,7 +30,7 @@ export interface DeadLetterView extends DeadSample {
   readonly from: Pid
 }
 
-/** One second of a chart. It has no measures if no report arrived. */
+/** One second of a chart. It has no measures if none of the chart's nodes is reporting. */
 export interface Point extends Partial<Measures> {
   readonly atMs: number
 }
@@ -39,7 +39,7 @@ export interface CallPoint extends Omit<CallMeasures, 'running' | 'waiting'> {
   readonly atMs: number
 }
 
-/** One service's calls, as callers or as providers see them, summed over all nodes. */
+/** One service's calls, as callers or as providers see them, combined over all nodes. */
 export interface ServiceView extends CallName, CallMeasures {
   readonly key: string
   readonly pids: readonly Pid[]

@@ -1,4 +1,4 @@
-/** Watches the nodes in the config, and every node that they know. */
+/** Watches the nodes in the config, and the nodes discovered from their peer lists. */
 import { Observable, Subscription, interval } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { STATUS_MS } from '../../status/node-status.ts'
@@ -21,7 +21,8 @@ interface ReportingNode {
 }
 
 /**
- * Emits every report. Emits the state `removed` for a discovered node that nobody lists any more.
+ * Emits every report. Emits the state `removed` for a discovered node that has stopped reporting
+ * and is in no node's peer list.
  */
 export function watchNodes(
   client: ClusterNode,

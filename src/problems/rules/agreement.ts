@@ -6,8 +6,8 @@ import { type NodeReport, groupBy, hasFailed, jobRuns } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
 /**
- * How long a disagreement must last to be reported. Nodes normally disagree for up to 5 s while an
- * instance joins or a job moves.
+ * How long a disagreement must last to be reported. Healthy nodes may disagree for up to 5 s while
+ * an instance joins or a job moves.
  */
 const SETTLE_MS = 10_000
 /**
@@ -23,7 +23,7 @@ export type AgreementDetail = Readonly<
   | { cause: 'job-nowhere'; name: string; group: string; stopping: readonly Pid[] }
 >
 type Found = Diagnosis<AgreementDetail>
-/** Records that a disagreement exists now, and returns whether it has lasted for `SETTLE_MS`. */
+/** Records that a condition holds now, and returns whether it has held for `SETTLE_MS`. */
 type Lasts = (difference: string) => boolean
 
 /** Reports lasting disagreements between nodes. Call `compare` about once a second. */
@@ -49,7 +49,10 @@ export class Agreement {
   }
 }
 
-/** Returns one problem for all missing members. `split` covers those that still report. */
+/**
+ * Returns one problem for all missing members. A member that still reports is left to `split`,
+ * unless it refuses the connection.
+ */
 export function missingMembers(nodes: readonly NodeReport[]): Found[] {
   const reporting = new Set(nodes.map(({ pid, status }) => status && pid))
   const missed = nodes.flatMap(({ pid: by, status }) =>
@@ -128,7 +131,8 @@ function idleJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
     const pidsIn = (...states: JobState[]): Pid[] =>
       all.filter(({ state }) => states.includes(state)).map(({ pid }) => pid)
     const [idle, stopping] = [pidsIn('waiting', 'standby'), pidsIn('stopping')]
-    // A standby subscriber implies an owner, even if that owner does not report here.
+    // Unless a run is stopping, a standby subscriber implies an owner, even one that does not
+    // report here.
     const owners = stopping.length > 0 ? pidsIn('running') : pidsIn('running', 'standby')
     if (owners.length > 0 || olderRuns.get(name)?.some(({ isRunning }) => isRunning)) return []
     // Restart the timer when a start count changes, since a short job can run between two reports.

@@ -69,10 +69,11 @@ function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeRe
   const best = leader ?? members.find(({ state }) => state === 'current') ?? (members[0] as Member)
   const surveyed = (member: Member): Surveyed => ({
     ...member,
-    // Releases before 0.5.0 do not report their leader, so assume the group's.
+    // Releases before 0.5.0 do not report their leader, so assume that they follow the group's
+    // leader.
     leader:
       member.commitIndex === undefined && member.state !== 'cut-off' ? leader?.pid : member.leader,
-    // Omit a diverged replica's text, which may quote its data.
+    // Omit a diverged replica's text, as a precaution against showing its data.
     problem: member.state === 'diverged' ? undefined : member.problem,
     warnings: (member.warnings ?? []).map((one) => ({ problem: '', ...one })),
   })

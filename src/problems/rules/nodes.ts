@@ -80,7 +80,7 @@ function absence(node: NodeReport, nodes: readonly NodeReport[]): Found | undefi
   return { ...silent, cause: 'hidden', detail: { cause: 'hidden', reason, reporters } }
 }
 
-/** Returns one problem per running node that others cannot reach. */
+/** Returns one problem per node that is not known to be down, but that some nodes cannot reach. */
 function failedLinks(nodes: readonly NodeReport[]): Found[] {
   const cuts = nodes.flatMap(({ pid: from, status }) =>
     (status?.links ?? [])
@@ -120,7 +120,7 @@ function blockedLoops(nodes: readonly NodeReport[], recent: Evidence['recent']):
   const blocked = nodes.flatMap(({ pid, status }) => {
     if (status === undefined) return []
     const statuses = recent.get(pid) ?? []
-    // Fall back to the total lag: a node measures single delays only while a dashboard watches it.
+    // Fall back to the total lag, because only a status for a dashboard has single delays.
     const delays = statuses.flatMap((one) => one.process?.delayMs ?? [])
     const delayMs = delays.length > 0 ? Math.max(...delays) : riseOf(statuses, 'lagMs')
     const ofSyncs = status.replicas.map(({ blockedMs = 0 }) => blockedMs)

@@ -15,8 +15,8 @@ export function diagnosePaths(nodes: readonly NodeReport[]): Found[] {
 }
 
 /**
- * Returns one problem per faulty host. Both ends report a failed connection, and one bad host
- * causes many, so each is attributed to the end with more failures.
+ * Returns one problem per faulty node. Both ends report a failed connection, and one bad node
+ * causes many, so each failure is attributed to the end that has more.
  */
 function deadPaths(nodes: readonly NodeReport[]): Found[] {
   const all = nodes.flatMap(({ pid, status }) =>

@@ -69,7 +69,7 @@ export type FindingDetail = Readonly<
   | { cause: 'no-majority'; available: number; voters: number; hindrance?: Hindrance | undefined }
 >
 
-/** The states in which a running voter cannot contribute to a quorum. */
+/** The replica states that can explain a missing quorum although enough voters are running. */
 const HINDRANCES = ['disk-full', 'recovering'] as const
 type Hindrance = (typeof HINDRANCES)[number]
 
@@ -83,7 +83,10 @@ export interface Finding {
   readonly detail: FindingDetail
 }
 
-/** Returns the findings, most severe first. A healthy group has none. */
+/**
+ * Returns the findings. A split brain or an outage of the group comes first. A healthy group has
+ * none.
+ */
 export function diagnose(survey: Survey): Finding[] {
   const { leader, voters, learners, nodes } = survey
   const ofGroup = outageOf(survey)

@@ -1,6 +1,6 @@
 /**
- * Finds intermittent problems in event counters (tallies): restarts, lost links and locks, failed
- * jobs, bad values.
+ * Finds intermittent problems in event counters (tallies), such as restarts, lost links and locks,
+ * and failed jobs.
  */
 import type { Pid } from '../../common/model/pid.ts'
 import type { TallyReport, TallyType } from '../../common/ports/facilities/tallies.ts'

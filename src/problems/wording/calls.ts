@@ -40,7 +40,10 @@ export function wordCalls({ pids, detail }: Diagnosis<CallDetail>, nodes: NodesT
   }
 }
 
-/** Lists the most frequent error codes, and the latest message if a node allows payloads. */
+/**
+ * Lists the most frequent error codes, and one node's latest error message if that node allows
+ * payloads.
+ */
 function errorsOf(all: readonly NodeCalls[]): string {
   const message = all.find(({ lastError }) => lastError !== undefined)?.lastError
   const names = errorCodes(all).slice(0, 3)

@@ -1,4 +1,7 @@
-/** The texts for findings about a Raft group, shared by `store status` and the dashboard. */
+/**
+ * The texts for findings about a Raft group, shared by the `store` commands, the dashboard and
+ * `health`.
+ */
 import type { Pid } from '../../common/model/pid.ts'
 import type { ReplicaWarning } from '../../raft/replication/admin/report.ts'
 import { type Finding, type FindingDetail, hasLostFolder } from '../rules/survey.ts'
@@ -58,7 +61,7 @@ export interface Clause extends Omit<Finding, 'detail'> {
   readonly next: string
 }
 
-/** Formats a finding for the CLI, which shows only one group and so omits its name. */
+/** Formats a finding for the CLI, which shows only one group and so can call it "the group". */
 export function clauseOf(finding: Finding, group: string, commandOf?: CommandOf): Clause {
   const [owner, predicate, next] = phraseOf(finding, group, commandOf)
   const { detail: _, ...fields } = finding
