@@ -68,14 +68,14 @@ export const MILLISECONDS: Rule = numberFrom({ min: 0, max: Number.MAX_SAFE_INTE
  * `sometimes` is evaluated across all seeds, and a fault that hits nothing is not an error.
  */
 export interface Search {
-  /**
-   * Injects a fault that an envelope or a call has triggered, unless the fault is impossible now or
-   * exceeds the scenario's limits.
-   */
+  /** Injects a fault, unless it is impossible now or exceeds the scenario's limits. */
   inject(fault: Fault): void
   /** Called when a process exits by itself, or fails to start because of a fault on a fake. */
   onExit(pid: Pid, cause: 'exit' | 'fault'): void
-  /** Returns whether `explore` has restarted this process after its exit. True once per restart. */
+  /**
+   * Returns whether `explore` has restarted this process after its exit, and the process is still
+   * alive. True at most once per restart.
+   */
   hasRestarted(pid: Pid): boolean
 }
 
@@ -85,7 +85,8 @@ export class SimWorld implements World {
   readonly pids: readonly Pid[]
   readonly trace: Observable<TraceEvent>
   /**
-   * Like `trace`, but first replays the events of the protocols' startup if no time has passed yet.
+   * Like `trace`, but first replays the events of the protocols' startup if the clock has not run
+   * yet.
    */
   readonly wholeTrace: Observable<TraceEvent> = defer(() => concat(this.#startEvents, this.trace))
   readonly clock = new VirtualClock()
@@ -106,21 +107,22 @@ export class SimWorld implements World {
    * extend the run.
    */
   isOver = false
-  /** Set if this run is part of an `explore` search. */
+  /** Set if `explore` or `replay` runs this simulation. */
   search: Search | undefined
   /** Called after each event. */
   onEvent: (() => void) | undefined
   /**
-   * Called when the run has so many envelopes and events that it may never end. Throws if the test
-   * is certain to fail.
+   * Called when the run grows so large, or so fast, that it may never end. Throws if the test is
+   * certain to fail.
    */
   onRunaway: (() => void) | undefined = () => this.#expectations.failEarly()
   /** The nodes that `start` skips, because a `late-start` fault starts them later. */
   latePids: readonly Pid[]
   readonly time: VirtualTime
   /**
-   * Set by `conclude` if a marble expectation failed with too few values. The run then continues,
-   * so that the error can show when the missing values arrive.
+   * Set by `conclude`, outside `explore`, if an inbox or another lane has fewer values than its
+   * marbles expect. The run then continues, so that the error can show when the missing values
+   * arrive.
    */
   protected shortLane: FailedExpectation | undefined
   readonly #initialConditions: Conditions
@@ -572,8 +574,8 @@ export class SimWorld implements World {
   }
 
   /**
-   * Prints the warnings and hints of this run, unless it is part of `explore`. Call it after real
-   * time is restored.
+   * Prints the warnings and hints of this run, unless `explore` or `replay` runs it. Call it after
+   * real time is restored.
    * @param prefix identifies the test. By default, each message shows the test's file and line
    */
   warn(prefix?: string): void {

@@ -53,8 +53,8 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     onNondeterminism: (error) => this.fail(error),
   })
   /**
-   * Whether the run ends as soon as no `eventually` check is pending, rather than at the last
-   * deadline.
+   * Whether the run stops waiting for `eventually` checks as soon as none is pending, rather than
+   * at their last deadline.
    */
   endsEarly = false
   #tellProcess: ErrorListeners | undefined
@@ -173,8 +173,8 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
 
   sleep(ms: number): Promise<void> {
     checkArgument('sleep', 'ms', ms, MILLISECONDS)
-    // The timer belongs to the current process, so a fake that sleeps on its behalf pauses and
-    // crashes with it.
+    // The timer belongs to the current process, if there is one, so it pauses and crashes with that
+    // process.
     return new Promise((resolve) => this.#after(ms, resolve))
   }
 

@@ -115,8 +115,8 @@ function useVirtualMarks(replacements: Replacements): void {
 const isConsole = (descriptor: unknown): boolean => descriptor === 1 || descriptor === 2
 
 /**
- * Allows `fs` writes to stdout and stderr, which loggers such as pino use. Makes reads of `/proc`,
- * which metrics libraries use, fail with `ENOENT`.
+ * Allows `fs` writes to stdout and stderr, which loggers such as pino use. Makes synchronous reads
+ * of `/proc`, which metrics libraries use, fail with `ENOENT`.
  */
 function allowPrinting(replacements: Replacements): void {
   const fs = process.getBuiltinModule('node:fs')

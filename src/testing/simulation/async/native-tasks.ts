@@ -45,7 +45,7 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   readonly #observer: TaskObserver
   readonly #previous: Owner[] = []
   #lastLeft: Owner = 'test'
-  /** The current owner when no process is running. */
+  /** The current owner when neither a process nor `outside` code is running. */
   #role: 'test' | 'fake' = 'test'
   #isOutside = false
   #isUnowned = false

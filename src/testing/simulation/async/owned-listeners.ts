@@ -25,7 +25,10 @@ export function ownListeners(
     isOver = true
     for (const remove of removals) remove()
   })
-  /** While a listener of the test or of a fake is running, the process that emitted the event. */
+  /**
+   * While a listener of the test or of a fake is running, the owner (usually a process) that
+   * emitted the event.
+   */
   let host: Owner | undefined
   const adder = (): SimProcess | undefined => {
     const { owner } = tasks

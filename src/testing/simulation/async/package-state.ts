@@ -68,8 +68,8 @@ export function packageOf(file: string): string | undefined {
 }
 
 /**
- * Called when a buffer is filled with real random bytes outside a run. If it is the pool of nanoid
- * or uuid, keeps runs from using those bytes.
+ * Called when a buffer is filled with real random bytes outside an async run. If it is the pool of
+ * nanoid or uuid, keeps runs from using those bytes.
  */
 export function onFilledOutside(buffer: unknown, below: Below): void {
   const name = packageOf(callerFile(below)) ?? ''
@@ -141,8 +141,8 @@ function isPool(value: unknown): value is Uint8Array {
 }
 
 /**
- * Reserves a pool for the current process and run. To all others, and after the run, its `length`
- * is 0.
+ * Reserves a pool for the current process and run, or for the code outside any run. To all other
+ * code, its `length` is 0.
  */
 function reserve(pool: Uint8Array): undefined {
   if (!filledBy.has(pool)) {

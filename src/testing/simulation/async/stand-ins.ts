@@ -3,7 +3,8 @@
  *
  * The simulation overrides the cluster name of `createNode`. `dns` and `seeds` find all simulated
  * processes, and environment variables with secrets are not read. The process's initial node is
- * closed if it calls `joinCluster`, or asks for settings that differ from the simulation's.
+ * closed if the application calls `joinCluster`, or asks for settings that differ from the
+ * simulation's.
  */
 import { isUrl } from '../../../common/base/built-ins.ts'
 import { existsSync, readFileSync } from 'node:fs'

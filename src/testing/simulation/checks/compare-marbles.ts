@@ -36,7 +36,7 @@ export function hasDiverged(
 
 /**
  * Renders the expected and actual marbles if they can no longer match. Compares only the positions
- * of marks, because the test may still mutate its values.
+ * and kinds of marks, because the test may still mutate its values.
  */
 export function earlyDifferenceOf(
   drawing: MarbleDrawing,

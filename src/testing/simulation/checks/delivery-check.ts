@@ -121,8 +121,8 @@ class Pair {
       this.#unaccounted--
       return undefined
     }
-    // The envelope was already delivered. The outcome `unknown` allows that, but `not-delivered`
-    // does not.
+    // The envelope was already delivered. That is an error, unless the outcome is `unknown`, or the
+    // envelope is a reply that overtook others.
     return outcome === 'unknown' || this.#anomalies?.early.delete(msgId) === true
       ? undefined
       : 'was delivered, but also reported as a dead letter with the outcome "not-delivered"'
@@ -193,7 +193,10 @@ export class DeliveryCheck {
     this.#isResent = isResent
   }
 
-  /** Allows a restarted receiver to get unacknowledged envelopes again, from now on. */
+  /**
+   * Allows a restarted receiver to get unacknowledged envelopes again. Does not affect
+   * sender-receiver pairs that are already tracked.
+   */
   allowResending(): void {
     this.#isResent = true
     for (const check of this.#channels.values()) check.allowResending()
@@ -228,8 +231,8 @@ export class DeliveryCheck {
   }
 
   /**
-   * Returns the number of envelopes that are neither delivered nor dead-lettered, for each receiver
-   * that has any.
+   * Counts the envelopes of a sender that are neither delivered nor dead-lettered, for each
+   * receiver and channel that has any.
    */
   unaccounted(from: Incarnation): readonly (readonly [to: number, count: number])[] {
     const pairs = [this, ...this.#channels.values()].flatMap((one) => [

@@ -151,8 +151,8 @@ export class ExpectedLanes {
     const marks = this.#marksOf(lane, events).filter((mark) => mark.kind === 'next')
     const [first, ...others] = marks.filter(({ frame }) => frame >= lane.drawing.frames)
     if (first === undefined) return
-    // Give no hint if values are still arriving at their usual rate. The stream is then endless,
-    // and a test can only draw its beginning.
+    // Give no hint if the final silence is no longer than an earlier gap between values. The stream
+    // then looks endless, and a test can only draw its beginning.
     const frames = marks.map(({ frame }) => frame)
     const silence = frameAt(endMs, lane.fromMs, this.#frameMs) - (frames.at(-1) ?? 0)
     if (frames.some((frame, at) => at > 0 && frame - (frames[at - 1] ?? 0) >= silence)) return

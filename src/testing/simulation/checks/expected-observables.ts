@@ -23,7 +23,10 @@ import type {
   SubscriptionsExpectation,
 } from './expectations.ts'
 
-/** How long an Observable must stay silent after marbles that neither complete nor error. */
+/**
+ * How long a run continues after open-ended marbles, to check that nothing follows. Also the
+ * longest wait for the missing values of a failed expectation.
+ */
 export const SILENCE_MS = 10_000
 
 const ENDLESS =

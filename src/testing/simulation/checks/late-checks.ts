@@ -43,7 +43,10 @@ export class LateChecks {
     this.#namesOfEventually.set(site, name)
   }
 
-  /** Records that an `at` callback is starting, or that an `eventually` condition holds. */
+  /**
+   * Records that an `at` callback is starting, or that an `eventually` condition holds. Does
+   * nothing once the run is over.
+   */
   noteReached(site: string): void {
     if (!this.#host.isOver) this.#host.runStats.suspicions.clear(site)
   }

@@ -4,9 +4,9 @@
  * report. Detection counts envelopes and events, not real time, so that a seed always gives the
  * same report.
  *
- * The early check compares only the positions of marks. Values are compared at the end. If a test
- * in a marble file has no expected output yet, or is being rewritten, it is aborted only if its
- * output is too long or dense to draw.
+ * The early check compares only the positions and kinds of marks. Values are compared at the end.
+ * If a test in a marble file has no expected output yet, or is being rewritten, it is aborted only
+ * if its output is too long or dense to draw.
  */
 
 /**
@@ -15,13 +15,13 @@
  */
 const EVENTS_PER_ENVELOPE = 8
 /**
- * The run size, in envelopes, at which runaway detection starts. An ordinary marble test stays
- * below it.
+ * The run size (envelopes plus weighted events) at which runaway detection starts. An ordinary
+ * marble test stays below it.
  */
 const WORK_MIN = 2 ** 11
 /**
- * The run size, in envelopes, at which even steady growth counts as a runaway. Reaching it takes a
- * few seconds of real time.
+ * The run size (envelopes plus weighted events) at which even steady growth counts as a runaway.
+ * Reaching it takes a few seconds of real time.
  */
 const WORK_MAX = 2 ** 19
 /**
@@ -31,7 +31,8 @@ const WORK_MAX = 2 ** 19
 const QUICK_DOUBLINGS_MIN = 3
 /**
  * A doubling of a run's size (envelopes and events) is quick if it takes less than this multiple of
- * the previous doubling's time. The ratio is 2 at a steady rate, and 1 under exponential growth.
+ * the previous doubling's time (see `#doublingMs`). The ratio is 2 at a steady rate, and 1 under
+ * exponential growth.
  */
 const QUICK_RATIO = 1.5
 
@@ -48,8 +49,8 @@ export class Runaway {
   #lastMs: number | undefined
   /**
    * The virtual time that the run last took to double its count of envelopes and events. During a
-   * series of quick doublings, it is the shortest such time, or a steadily rising rate would look
-   * like exponential growth.
+   * series of quick doublings, it is the shortest such time, so that a steadily rising rate does
+   * not look like exponential growth.
    */
   #doublingMs = 0
   #quickDoublings = 0
@@ -63,7 +64,7 @@ export class Runaway {
     if (work < this.#nextWork) return false
     const isLarge = work >= WORK_MAX
     // If virtual time stands still, leave the report to `LivelockDetector`, which gives better
-    // advice.
+    // advice. Make an exception for a huge number of envelopes.
     if (nowMs === this.#lastMs && envelopes < WORK_MAX) return false
     const tookMs = nowMs - (this.#lastMs ?? nowMs)
     this.#quickDoublings = tookMs < QUICK_RATIO * this.#doublingMs ? this.#quickDoublings + 1 : 0

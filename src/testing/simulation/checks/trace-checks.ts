@@ -75,7 +75,10 @@ export class TraceChecks {
     READ_COUNTERS.set(trace, (by) => runStats.count('check', name, 'read', by))
     const found = violations(trace)
     checkArgument('check', `the result of "${name}"`, found, AN_OBSERVABLE)
-    /** The values that the check emits in stages that start only after its trace has completed. */
+    /**
+     * The values that the check emits in stages that start only after its trace has completed. A
+     * stage is one subscription to the trace, as made by `concat` or `repeat`.
+     */
     let late: string[] | undefined
     found.subscribe({
       next: (value: unknown) => {

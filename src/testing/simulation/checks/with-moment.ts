@@ -7,8 +7,9 @@ import { SimulationError } from './simulation-error.ts'
 import { describeValue } from '../../../common/base/describe-value.ts'
 
 /**
- * Appends ` (at 5 ms, seed 7)` to an error's message. Returns the same object, to preserve its type
- * and what a test runner shows of it. Any other thrown value becomes the `cause` of a new error.
+ * Appends ` (at 5 ms, seed 7)` to an error's message, unless it is there already. Returns the same
+ * object, to preserve its type and what a test runner shows of it. A non-error, or an error that
+ * cannot be changed, becomes the `cause` of a new error.
  */
 export function withMoment(thrown: unknown, nowMs: number, seed: number): unknown {
   if (thrown instanceof SimulationError) return thrown

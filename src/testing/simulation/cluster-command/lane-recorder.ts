@@ -43,7 +43,7 @@ export class LaneRecorder {
   readonly #call: ClusterCall
   readonly #events: TraceEvent[] = []
   readonly #frames: SentFrame[] = []
-  /** The letter or value to draw for each event, determined when the event happened. */
+  /** The letter or value to draw for each delivery and dead letter, determined when it happened. */
   readonly #labels = new Map<TraceEvent, LabelRequest>()
 
   constructor(call: ClusterCall) {
@@ -91,7 +91,10 @@ export class LaneRecorder {
     })
   }
 
-  /** Throws if a lane can no longer match the expected marbles, or is too long or dense to draw. */
+  /**
+   * Throws if a lane can no longer match the expected marbles, is too dense to draw, or is too long
+   * to write into the test's file.
+   */
   failEarly(test: MarbleTest, fromMs: number, frames: number, nowMs: number): void {
     const { tickMs } = this.#call
     const nowFrame = Math.min(frames, frameAt(nowMs, fromMs, tickMs))

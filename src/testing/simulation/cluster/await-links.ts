@@ -41,8 +41,9 @@ export function awaitLinks(
 type Direction = readonly [pid: Pid, to: Pid]
 
 /**
- * Tracks whether all links are up. `allUp` runs after every event, so it usually checks just one
- * link that was down. It rescans all links only when those found down by the last scan are up.
+ * Tracks whether all links are up (or idle). `allUp` runs after every event, so it usually checks
+ * just one pending link. It rescans all links only when no link from the last scan is still
+ * pending.
  */
 class LinkWatch {
   readonly #instances: ReadonlyMap<Pid, NodeInstance>
@@ -54,7 +55,7 @@ class LinkWatch {
     this.#instances = instances
   }
 
-  /** A link that was down when it was last checked. */
+  /** A link that was not up when it was last checked. */
   get pending(): Direction | undefined {
     return this.#pending.at(-1)
   }
@@ -91,7 +92,10 @@ class LinkWatch {
     return down
   }
 
-  /** Returns the peers to which a node's link is up. The node's events keep the set up to date. */
+  /**
+   * Returns the peers to which a node's link is up or idle. The node's events keep the set up to
+   * date.
+   */
   #upLinks(instance: NodeInstance): ReadonlySet<Pid> {
     const known = this.#up.get(instance)
     if (known !== undefined) return known

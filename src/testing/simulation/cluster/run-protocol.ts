@@ -67,9 +67,9 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Simul
 export const EARLY_OUTPUTS = new WeakMap<object, unknown[]>()
 
 /**
- * Turns the promise of an async protocol into an Observable of its outputs. If the promise resolves
- * with a Subscription, the Observable owns it. Any other value, such as an application object, is
- * ignored.
+ * Turns the promise of an async protocol into an Observable of its outputs. The promise may resolve
+ * with an Observable of outputs, or with a Subscription, which the result then owns. Any other
+ * value, such as an application object, is ignored.
  */
 function outputsOf(result: Promise<unknown>, process: SimProcess): Observable<unknown> {
   const started = (value: unknown): Observable<unknown> => {

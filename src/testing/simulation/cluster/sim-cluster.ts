@@ -209,7 +209,7 @@ export class SimCluster {
 
   /** Replaces a process whose node has closed with a new process. */
   #replace(pid: Pid, instance: NodeInstance): void {
-    // The process may have crashed in the meantime.
+    // Do nothing if the process has crashed in the meantime.
     if (this.instances.get(pid) !== instance) return
     this.checkAccounted(pid, instance)
     instance.process.runAs(() => instance.running.unsubscribe())
@@ -314,7 +314,8 @@ export class SimCluster {
     let index = 0
     const observer = {
       output: (value: unknown) => {
-        // Keep the output if no process is running: a fake may use the `local` of a dead process.
+        // Drop the output of a dead async process, unless a fake or the test emits it through that
+        // process's `local`.
         if (isMuted() && this.#microtasks.process !== undefined) return
         if (this.hidesOutput?.(pid, process.restarts, index++) === true) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'output', value })

@@ -30,7 +30,7 @@ export class SimProbe implements Probe {
   /** Set once the node has opened. The node sends nothing before that. */
   incarnation = '' as Incarnation
   /**
-   * Whether an envelope was sent or dead-lettered since `audit` last checked the node's counters.
+   * Whether `sent` or `dead` was called since `audit` last checked the node's envelope counters.
    */
   changedSinceAudit = false
   /** Handles the events of the node; set when the node is open. */
@@ -99,8 +99,8 @@ export class SimProbe implements Probe {
   }
 
   /**
-   * Traces an envelope that reaches the inbox. Called after `received`, unless an injected fault
-   * withholds the envelope.
+   * Traces an envelope that reaches the inbox. Called after `received`, but an injected fault may
+   * delay, repeat or prevent this call.
    */
   admitted(envelope: Envelope, channel: string | undefined): void {
     if (!this.#sink.traced) return

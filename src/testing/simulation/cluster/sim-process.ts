@@ -86,7 +86,10 @@ export class SimProcess implements TimedProcess {
   readonly commands = new Subject<unknown>()
   /** Receives the values of `local.output`. */
   onOutput: ((value: unknown) => void) | undefined
-  /** Whether the protocol function has not yet returned or, if it is async, resolved. */
+  /**
+   * Whether the protocol function has been called, but has not yet returned or, if it is async,
+   * resolved.
+   */
   isStarting = false
   /** The latest value passed to `local.report`. */
   reported: unknown
@@ -103,11 +106,16 @@ export class SimProcess implements TimedProcess {
   #diskCalls: DiskCalls | undefined
   #files: Files | undefined
   #state: 'running' | 'paused' | 'dead' = 'running'
-  /** The microtasks, timers and packets that were deferred while the process was paused. */
+  /**
+   * The microtasks, timers and inputs (such as packets) that were deferred while the process was
+   * paused.
+   */
   #deferredMicrotasks: Work[] = []
   #deferredTimers: ProcessTimer[] = []
   #deferredPackets: Work[] = []
-  /** The number of deferred packets that are still to be handled after a resume. */
+  /**
+   * The number of deferred inputs, such as packets, that are still to be handled after a resume.
+   */
   #backlog = 0
   /**
    * The clock rate. Local time is `#localMs + (now - #worldMs) * #rate`, where `now` is the global
@@ -237,7 +245,10 @@ export class SimProcess implements TimedProcess {
     else timer.fire()
   }
 
-  /** Runs the handler of an incoming packet, after any packets that a pause has deferred. */
+  /**
+   * Handles an input, such as a packet, a command or a disk result, after any inputs that a pause
+   * has deferred.
+   */
   receive(work: Work): void {
     if (this.#backlog === 0) this.#receiveNow(work)
     else this.#clock.at(this.#clock.nowMs, () => this.receive(work))

@@ -12,7 +12,7 @@ export type CallResult<Value = void> = Parameters<FilesCallback<Value>>
 
 /** One call on a disk. */
 export interface DiskCall<Value = void> {
-  /** Set only for a sync. Captures the writes that the sync will make durable. */
+  /** Set only for a sync. Captures the changes that the sync will make durable. */
   readonly begin?: () => void
   /** Applies the call's effect, and returns its result. */
   readonly end: () => CallResult<Value>

@@ -134,7 +134,7 @@ export class SimDisk {
 
   /**
    * Releases the folder lock, and resolves the dead process's unfinished syncs. The page cache
-   * survives.
+   * survives, except for pages that a failed sync has dropped.
    */
   processDied(): void {
     this.lockedBy = undefined

@@ -47,7 +47,10 @@ export class SimFile {
   #size: number
   #durable: Pages
   #durableSize: number
-  /** The pages written since the last sync began. They exist only in the cache. */
+  /**
+   * The pages that were written or truncated, and that no sync covers yet. Only the cache has these
+   * changes.
+   */
   readonly #dirty = new Set<number>()
   /**
    * The pages that a failed sync has dropped. They stay in the cache, but no later sync writes
@@ -57,9 +60,12 @@ export class SimFile {
   readonly #syncs: FileSync[] = []
   /** The smallest size that the file has had since the last sync began. */
   #lowestSize: number
-  /** The byte range written since the last sync began. */
+  /** The byte range that spans all writes that no sync covers yet. */
   #written: ByteRange | undefined
-  /** The byte range that the last sync wrote. */
+  /**
+   * The byte range of the last successful sync that wrote data. A failed sync or a power failure
+   * extends it by the writes that it leaves in doubt.
+   */
   #lastSynced: ByteRange | undefined
   #bytes: Uint8Array | undefined
 

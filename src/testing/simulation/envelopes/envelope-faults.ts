@@ -67,7 +67,8 @@ export class EnvelopeFaults {
    */
   targetedFaultsFor: ((route: Route) => readonly EnvelopeFault[]) | undefined
   /**
-   * Whether each fault has found its envelope. Omits probabilistic faults without a message name.
+   * Whether each fault has found its envelope. Omits probabilistic faults that have no message
+   * name, or a probability of 0.
    */
   readonly met = new Map<EnvelopeFault, boolean>()
   /**
@@ -75,7 +76,10 @@ export class EnvelopeFaults {
    * node sends to itself.
    */
   readonly latest = new Map<string, Pick<Route, 'from' | 'to'>>()
-  /** Called for each envelope that arrives from another node, before faults are applied to it. */
+  /**
+   * Called for each envelope that arrives from another node, before faults are applied to it. Not
+   * called after `stop`.
+   */
   onArrival: ((route: Route) => void) | undefined
   #isolated: readonly Pid[] = []
   readonly #host: EnvelopeHost
@@ -88,8 +92,8 @@ export class EnvelopeFaults {
   readonly #probabilistic = new Map<string, EnvelopeFault>()
   readonly #held = new Set<Held>()
   /**
-   * The paths on which each message name has arrived since the first fault. They are listed in the
-   * error for a fault that hits nothing.
+   * The paths on which each message name has arrived since the first envelope fault. They are
+   * listed in the error for a fault that hits nothing.
    */
   readonly #seen = new Map<string, Set<string>>()
   #phase: 'unused' | 'used' | 'stopped' = 'unused'
@@ -137,7 +141,7 @@ export class EnvelopeFaults {
     this.#probabilistic.clear()
   }
 
-  /** Disables all faults permanently, and delivers the held envelopes. */
+  /** Disables all envelope faults permanently, and delivers the held envelopes. */
   stop(): void {
     this.#phase = 'stopped'
     for (const held of [...this.#held]) this.#release(held)

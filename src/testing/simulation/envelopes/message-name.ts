@@ -1,5 +1,5 @@
 /**
- * Derives a name from a message. Faults and the coverage report of `explore` refer to it by that
+ * Derives a name from a message. Faults and the reports of `explore` identify messages by that
  * name.
  */
 import type { Envelope } from '../../../common/model/envelope.ts'

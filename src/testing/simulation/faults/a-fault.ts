@@ -1,5 +1,6 @@
 /**
- * Validates the shape of a fault argument: the required fields must exist, whatever their values.
+ * Validates the shape of a fault argument, such as its type and its lists, but not its pids or
+ * numbers.
  */
 import type { DiskAction, Fault } from './fault.ts'
 import type { Rule } from '../../../common/model/check-arguments.ts'

@@ -35,7 +35,10 @@ export class CallFaults {
    * injection.
    */
   targetedFaultsFor: ((passage: Passage) => readonly CallFault[]) | undefined
-  /** Whether each fault has found a call, answer or callback that it applies to. */
+  /**
+   * Whether each fault has found a call, answer or callback that it applies to. Omits faults with a
+   * probability of 0.
+   */
   readonly met = new Map<CallFault, boolean>()
   /** The methods that processes have called. */
   readonly seen = new Set<string>()
@@ -68,7 +71,7 @@ export class CallFaults {
     this.#probabilistic.clear()
   }
 
-  /** Disables all faults permanently, and delivers everything that they are delaying. */
+  /** Disables all faults on fakes permanently, and delivers everything that they are delaying. */
   stop(): void {
     this.#isStopped = true
     const { clock } = this.#host

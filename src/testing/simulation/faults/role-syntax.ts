@@ -15,14 +15,18 @@ export const NAMING = /^name (\d+) ([^\s[\]]+)$/
  */
 export const WAITING =
   /^(?<fault>.*\b(?:sender|receiver)\b(?!\[).*) after (?:next|(?<nth>[1-9]\d*)(?:st|nd|rd|th)) (?<name>\S+)(?: (?<from>\d+|\*)>(?<to>\d+|\*))?$/
-/** Matches `sender` or `receiver`, which refer to the envelope that a fault waited for. */
+/**
+ * Matches a bare `sender` or `receiver`. These words refer to the two ends of the envelope that a
+ * fault waited for.
+ */
 export const END = /\b(?:sender|receiver)\b/g
 /** Matches a process fault with a duration, such as `crash 2 for 5ms`. */
 export const TEMPORARY = /^(crash|power-off|pause) \S+ for \S+$/
 
 /**
- * Replaces each role in a fault with an example pid, so that the ordinary parser can validate the
- * syntax. Returns undefined if the text has no role.
+ * Converts a fault with roles into an ordinary fault with example pids, so that the ordinary parser
+ * can validate the syntax. Returns undefined if the text neither has a role nor gives a node a
+ * name.
  */
 export function withExamplePids(text: string): string | undefined {
   const resolved = text.replaceAll(ROLE, '1')

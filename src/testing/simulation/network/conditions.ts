@@ -45,7 +45,7 @@ export class NetworkConditions {
     this.#cache.clear()
   }
 
-  /** Whether any path may drop frames. */
+  /** Whether the initial conditions, or any change since the last heal, set a drop rate above 0. */
   get lossy(): boolean {
     return this.#initial.drop > 0 || this.#shaped.some(({ changes }) => (changes.drop ?? 0) > 0)
   }

@@ -42,7 +42,7 @@ export interface ConnectionHost extends Medium {
   /** Observes every frame that a process sends, and every connection attempt (without `frame`). */
   readonly tap: ((from: Pid, to: Pid, frame?: Frame) => void) | undefined
   listenerAt(endpoint: string): SimListener | undefined
-  /** Returns the pid of the endpoint's host, or 0 if the host is not a simulated node. */
+  /** Returns N for an endpoint on the host `node-N`, and 0 for any other endpoint. */
   pidOf(endpoint: string): Pid
   remove(connection: SimConnection): void
 }
@@ -69,7 +69,9 @@ export class SimConnection implements Connection {
   readonly #toListener: SimChannel
   readonly #toDialer: SimChannel
   #phase: 'dialing' | 'open' | 'closed' = 'dialing'
-  /** Whether the dialing end has closed. Its handler is notified at most once. */
+  /**
+   * Whether the dialer has died, or its handler was notified of the close, which happens only once.
+   */
   #dialerClosed = false
   /** Whether this connection is in the listener's `connections`. */
   #isAccepted = false
@@ -247,7 +249,10 @@ export class SimConnection implements Connection {
     this.#toDialer.send(new ControlPacket(this.#process, this, handler, argument))
   }
 
-  /** Notifies the listener that the connection has ended, after all frames sent before. */
+  /**
+   * Notifies the listener that the connection has ended. The notice queues behind the frames in
+   * transit.
+   */
   #sendEndToListener(): void {
     const process = this.#listener?.process
     if (process !== undefined)

@@ -71,8 +71,8 @@ export class SimNetwork implements ConnectionHost {
   }
 
   /**
-   * Sends held packets on unblocked paths, and breaks connections that stay blocked for too long.
-   * Call it whenever a path is blocked or unblocked.
+   * Sends held packets on unblocked paths, and breaks connections that stay blocked and silent for
+   * too long. Call it whenever a path is blocked or unblocked.
    */
   conditionsChanged(): void {
     for (const connection of this.#connections) {
@@ -81,7 +81,10 @@ export class SimNetwork implements ConnectionHost {
     }
   }
 
-  /** Breaks the connections of a paused process, unless it resumes within `SILENCE_TIMEOUT_MS`. */
+  /**
+   * Breaks each connection of a paused process that stays silent for `SILENCE_TIMEOUT_MS`, unless
+   * the process has resumed by then.
+   */
   processPaused(process: SimProcess): void {
     const connections = [...this.#connections].filter((connection) => connection.touches(process))
     this.#breakAfterSilence(() => process.alive && process.paused, connections)

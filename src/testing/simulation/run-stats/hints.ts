@@ -42,7 +42,10 @@ export class RunSuspicions {
   }
 }
 
-/** Merges the suspicions of two sets of seeds. The order of the arguments does not matter. */
+/**
+ * Merges the suspicions of two sets of seeds. The order of the arguments matters only if
+ * `SUSPICIONS_MAX` is reached.
+ */
 export function joinSuspicions(a: Suspicions, b: Suspicions): Suspicions {
   const joined = new Map(a)
   for (const [key, other] of b) {

@@ -43,8 +43,8 @@ export class RunStats implements HandlerObserver {
   /** Tentative hints about the test. A hint is shown only if no run clears it. */
   readonly suspicions: RunSuspicions
   /**
-   * The first error of each handler and fake method. The report quotes it if that handler or method
-   * never succeeded.
+   * The first error of each handler and fake method. The report quotes the error if no call of that
+   * name succeeded.
    */
   readonly firstErrors: RunSuspicions
   /** The names of the mistakes that the test makes on purpose, which are not reported. */
@@ -146,8 +146,8 @@ export class RunStats implements HandlerObserver {
 
   dead(event: TraceEventOf<'dead'>): void {
     const { pid, to, reason } = event
-    // `unknown-pid` is not a mistake for a simulated node, which the sender may have removed from
-    // its peers.
+    // `unknown-pid` is not a mistake if the receiver is a simulated node: the sender may have
+    // removed it from its peers.
     if (!isUnsent(event) || (reason === 'unknown-pid' && this.#pids.includes(to))) return
     const mistake = { name: `${reason} message`, problem: `node ${pid} ${describeUnsent(event)}` }
     if (reason === 'self') this.#note({ ...mistake, remedy: 'Send it through withSelf(node)' })

@@ -40,7 +40,8 @@ export interface NativeQueue {
 /** Runs microtasks, and tracks which simulated process is currently running. */
 export class MicrotaskQueue {
   /**
-   * The process that is currently running. Undefined while the test itself, or a fake, is running.
+   * The process that is currently running. Undefined while other code runs, such as the test or a
+   * fake.
    */
   process: TimedProcess | undefined
   native: NativeQueue | undefined

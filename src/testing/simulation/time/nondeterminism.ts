@@ -123,8 +123,8 @@ interface CallSite {
 }
 
 /**
- * Finds the user code that is creating a resource. Returns undefined if it is Node.js or this
- * library.
+ * Finds the user code that is creating a resource. Returns undefined if Node.js or this library
+ * creates the resource, or if the call is harmless.
  */
 function findCallSite({ entryPoint, isDirect }: NondeterminismSource): CallSite | undefined {
   const all = stackLines().filter((line) => !isForwarding(line))

@@ -3,7 +3,7 @@
  * `nativeRandom = Math.random`.
  *
  * Importing `rx-cluster/testing` permanently replaces these functions with wrappers. They forward
- * to the running simulation or, if there is none, to the original function.
+ * to the running simulation if it has its own version, and otherwise to the original function.
  */
 import { syncBuiltinESMExports } from 'node:module'
 import { requireFrom } from '../../library-folder.ts'
@@ -34,7 +34,8 @@ export const loadedTooEarly = new Set<string>()
 /**
  * Installs the forwarding functions. Call it once.
  *
- * @param onFilled called with each buffer that is filled with random bytes outside any simulation
+ * @param onFilled called just before `randomFillSync` or `getRandomValues` fills a buffer with real
+ *   random bytes
  */
 export function forwardSavedReferences(onFilled: (buffer: unknown, below: Below) => void): void {
   const crypto = process.getBuiltinModule('node:crypto')

@@ -65,7 +65,7 @@ class CallbackTask extends ScheduledTask {
 /**
  * Runs tasks in order of virtual time, and tasks of the same instant in the order of scheduling.
  *
- * Cancelled tasks stay in the heap until they are due, or until they make up over a third of it.
+ * Cancelled tasks stay in the heap until they are due, or until `onCancelled` compacts the heap.
  */
 export class VirtualClock {
   readonly #heap: ScheduledTask[] = []
@@ -231,8 +231,8 @@ export class VirtualClock {
   }
 
   /**
-   * Called by a task when it is cancelled. Compacts the heap if over a third of its tasks are
-   * cancelled.
+   * Called by a task when it is cancelled. Compacts the heap if it has at least `COMPACT_MIN`
+   * tasks, and over a third of them are cancelled.
    */
   onCancelled(): void {
     this.#cancelledCount++

@@ -4,7 +4,7 @@ import { type SchedulerAction, type SchedulerLike, Subscription } from 'rxjs'
 
 /** A virtual clock: either the global one, or the clock of one process. */
 export interface TimeView {
-  /** In milliseconds. */
+  /** The current time, in milliseconds. */
   readonly nowMs: number
   /** Runs `work` at `atMs`; a past time means now. */
   at(atMs: number, work: Work): { cancel(): void }
@@ -15,7 +15,7 @@ type ActionWork<T> = (this: SchedulerAction<T>, state?: T) => void
 /**
  * Runs actions on a virtual clock, and otherwise behaves like `asyncScheduler`: `this.schedule`
  * repeats an action, the latest call wins, and unsubscribing cancels. If the work throws, its
- * action ends, and the error propagates to the caller that advances the clock.
+ * action ends, and the error is rethrown, normally to the caller that advances the clock.
  *
  * Actions of the same moment run in the order of scheduling. A negative delay means 0, and
  * `Infinity` means never.
@@ -27,7 +27,7 @@ export class VirtualScheduler implements SchedulerLike {
     this.#view = view
   }
 
-  /** In milliseconds. */
+  /** Returns the current time, in milliseconds. */
   now(): number {
     return this.#view.nowMs
   }

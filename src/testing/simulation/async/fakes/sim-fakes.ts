@@ -54,8 +54,8 @@ interface Client {
   /** The `reject` function of each unfinished callback invocation, called if the process ends. */
   readonly unfinished: Set<(error: Error) => void>
   /**
-   * One random source per method, so that an extra call does not change the latencies of other
-   * methods.
+   * One random source per method and direction, so that an extra call does not change the latencies
+   * of other methods.
    */
   readonly randoms: Map<string, Random>
 }
