@@ -108,7 +108,8 @@ export async function readBackup(
         continue
       }
       const { key, value } = parseKey(line)
-      // Reject a duplicate line, because it could hide a missing line from the count.
+      // Reject a repeat of the previous key, because a doubled line could hide a missing line from
+      // the count.
       if (key === previous) throw invalidBackup('the previous line has the same key')
       previous = key
       saved = { key: fullKey('put', '', key), data: encodeWritten('put', value, setup).data }

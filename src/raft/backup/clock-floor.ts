@@ -15,7 +15,8 @@ const GAP = 1e9
  * makes a million changes per second, so that exceeds any number that a lost group, or an earlier
  * restore of the same file, has issued. If the clock is behind `highest`, it warns and adds `GAP`
  * instead.
- * @throws ClusterError `RESTORE_FAILED` if the result would leave too few safe integers
+ * @throws ClusterError `RESTORE_FAILED` if the clock is so far ahead that too few safe integers are
+ *   left
  */
 export function floorAbove(highest: number, warn: (problem: string) => void = warnOfFiles): number {
   const now = systemDate()

@@ -1,6 +1,5 @@
 /**
- * Preserves the file that a backup is about to replace, unless the new backup is a later one of the
- * same group.
+ * Preserves an existing backup that is about to be replaced, unless the new backup supersedes it.
  */
 import { type BackupSummary, parseHeader } from './backup-format.ts'
 import { link, open, rename } from 'node:fs/promises'
@@ -38,7 +37,8 @@ export function warnOfFiles(problem: string): void {
 /**
  * Keeps the existing backup under another name if `next` does not supersede it. Call it just before
  * `next` replaces the file.
- * @throws ClusterError `NOT_READY` if an empty store would replace a backup with keys
+ * @throws ClusterError `NOT_READY` if an empty store would replace a backup with keys, and `force`
+ *   is not set
  */
 export async function protectFormer(
   path: string,

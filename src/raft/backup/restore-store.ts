@@ -44,7 +44,7 @@ interface Source {
   readonly file: FileHandle
   readonly path: string
   readonly header: BackupHeader
-  /** The size that the backup's keys take in a snapshot. */
+  /** The estimated size of the backup's keys and values in a snapshot. */
   readonly bytes: number
 }
 

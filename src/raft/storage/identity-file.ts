@@ -4,8 +4,8 @@
  *     {"format":1,"group":"orders","pid":1,"replicaId":…,"logId":…,"incarnations":[…],…}
  *     8c03a5f1
  *
- * The second line is the checksum of the first one. The file is replaced as a whole at each start,
- * at `close`, and with each snapshot.
+ * The second line is the checksum of the first one. The file is replaced as a whole: at each start
+ * and, if needed, at `close`, with a snapshot or for a new format.
  */
 import type { LogPosition } from '../consensus/raft/raft-log.ts'
 import type { Files } from '../../common/ports/files.ts'

@@ -1,4 +1,4 @@
-/** Performs reads on the segment files of a log, and keeps the last file open. */
+/** Performs reads on the segment files of a log, and keeps the most recently read file open. */
 import type { Files, OpenFile } from '../../common/ports/files.ts'
 import { type Steps, call } from '../../common/files/steps.ts'
 import type { Reading } from './format/segment-reader.ts'

@@ -343,8 +343,8 @@ class LogStorage implements Storage {
       yield* writeIdentity(files, next, checksum)
       this.#identity = next
     } catch (error) {
-      // A full disk is harmless here: the next start merely reads more segments, as it would after
-      // a power failure at this point.
+      // Ignore a lack of space or file descriptors: the next start merely reads more segments, as
+      // it would after a power failure at this point.
       if (!isShortage(error as FilesError)) throw error
     }
     return snapshot
@@ -371,7 +371,10 @@ class LogStorage implements Storage {
     })
   }
 
-  /** Closes the files once all queued work has finished. */
+  /**
+   * Drops the queued operations, and closes the files once the running operations and the log's
+   * writes have finished.
+   */
   #close(): void {
     const done = this.#closed
     if (done === undefined || this.#isOpening) return
@@ -396,8 +399,8 @@ class LogStorage implements Storage {
       this.#folder.files.close(() => done())
     }
     runSteps(this.#closeFiles(), unlock, (error) => {
-      // Ignore a full disk: without the saved commit index, the next start is like a start after a
-      // crash.
+      // Ignore a lack of space or file descriptors: without the saved commit index, the next start
+      // is like a start after a crash.
       if (!this.#isOpening && !isShortage(error)) this.#fail(error)
       unlock()
     })

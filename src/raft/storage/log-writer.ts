@@ -240,7 +240,8 @@ export class LogWriter {
   *#makeRoom(record: EncodedRecord, error: FilesError): Steps<boolean> {
     if (!lacksSpace(error)) return false
     const { file, bytes } = this.#segment
-    // Truncate the partial record, so that it does not take the space that a snapshot needs.
+    // If the partial record has extended the file, truncate the file again, because a snapshot may
+    // need that space.
     if (record.bytes > bytes) yield* call((done) => file.truncate(bytes, done))
     return yield* this.supply.onRecordRefused()
   }

@@ -204,8 +204,8 @@ export class SegmentSupply {
   }
 
   /**
-   * Removes the segments before `first` in ascending order, so that a crash at any point leaves no
-   * gap.
+   * Removes or recycles the segments before `first` in ascending order, so that a process that is
+   * killed meanwhile leaves no gap.
    */
   *removeBefore(first: number): Steps<void> {
     this.#neededFrom = Math.max(this.#neededFrom, first)
@@ -245,8 +245,8 @@ export class SegmentSupply {
   }
 
   /**
-   * The size of the next segment. Segments are small while the log is young, and if little growth
-   * is expected or little space is free.
+   * The size for a newly created segment. Segments are small while the log is young, and if little
+   * growth is expected or little space is free.
    */
   get #segmentBytes(): number {
     const share = Math.min(this.#plannedBytes ?? Infinity, this.#freeBytes) / SEGMENTS_PER_SNAPSHOT

@@ -13,8 +13,8 @@ export const SNAPSHOT_FILE = 'snapshot'
 export const NEW_SNAPSHOT_FILE = 'snapshot.new'
 const READ_BYTES = 1_048_576
 /**
- * The interval at which a snapshot is synced, in bytes, so that a sync of the log never waits for
- * more data than that.
+ * The interval at which a snapshot is synced, in bytes, so that a sync of the log waits for only
+ * about that much data.
  */
 const SYNC_BYTES = 4_194_304
 
@@ -88,7 +88,7 @@ export class SnapshotFile {
     return this.#decoder.head?.membership.version !== undefined
   }
 
-  /** Makes the new snapshot the current one. Returns undefined if it is damaged. */
+  /** Makes the new snapshot the current one. Returns undefined if it is damaged or incomplete. */
   *finish(): Steps<SavedSnapshot | undefined> {
     const file = this.#new
     const snapshot = savedSnapshot(this.#decoder, this.#bytes)
@@ -148,8 +148,8 @@ export class SnapshotFile {
     try {
       this.#replaced.set(id, yield* call<OpenFile>((done) => openCopy(SNAPSHOT_FILE, done)))
     } catch (error) {
-      // Running out of space is harmless: without the copy, the transfer restarts with the new
-      // snapshot.
+      // Ignore a lack of space or file descriptors: without the copy, the transfer restarts with
+      // the new snapshot.
       if (!isShortage(error as FilesError)) throw error
     }
   }

@@ -18,7 +18,8 @@ import { getUint64, setUint64 } from './uint64.ts'
 /** The metadata of a snapshot. */
 export interface SnapshotHead {
   /**
-   * A random id, because the snapshots of two replicas can differ even at the same log position.
+   * A random id, because the snapshots of two replicas can differ even at the same log position. It
+   * is 1 in a backup file.
    */
   readonly id: number
   /** The last entry that the snapshot includes. */

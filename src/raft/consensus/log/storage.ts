@@ -41,7 +41,7 @@ export interface Storage extends ReplicaStorage {
    * `bytesMax` bytes, but at least one block. It receives no block if the entry is not on the disk.
    */
   read(from: Index, bytesMax: number, done: (blocks: readonly EntryBlock[]) => void): void
-  /** Discards the entries up to `index`, which the snapshot includes. */
+  /** Discards the entries up to `index`, which the snapshot includes. Later entries are kept. */
   compact(index: Index): void
   /**
    * Sets the expected growth of the log between two snapshots. The storage sizes its files
@@ -61,7 +61,9 @@ export interface Storage extends ReplicaStorage {
    * as full.
    */
   readonly missing?: string | undefined
-  /** The total time that completed writes and syncs have waited for a blocked event loop. */
+  /**
+   * The total time that the log's completed writes and syncs have waited for a blocked event loop.
+   */
   readonly blockedMs?: number
   /**
    * Reports the free and total size of the disk, and checks that the folder still exists. A
@@ -70,8 +72,8 @@ export interface Storage extends ReplicaStorage {
   space?(done: (freeBytes: number, totalBytes: number) => void): void
   /**
    * Appends bytes to the snapshot that is being written. Offset 0 starts a new snapshot and
-   * discards an unfinished one. `done` receives false if the disk is full, or if `offset` would
-   * leave a gap.
+   * discards an unfinished one. `done` receives false if disk space or file descriptors have run
+   * out, or if `offset` does not continue the bytes written so far.
    */
   writeSnapshot(
     offset: number,
@@ -80,7 +82,7 @@ export interface Storage extends ReplicaStorage {
   ): void
   /**
    * Makes the written snapshot durable, and replaces the current one with it. `done` receives the
-   * new snapshot, or undefined if it is corrupt.
+   * new snapshot, or undefined if it is corrupt or incomplete.
    */
   finishSnapshot(done: (snapshot: SavedSnapshot | undefined) => void): void
   /**
@@ -119,9 +121,14 @@ export interface StorageHandler {
    * file can be opened or the folder is missing. Pending writes wait until that ends.
    */
   fullChanged(isFull: boolean): void
-  /** Reports the available space: at startup, and whenever the files grow or shrink. */
+  /**
+   * Reports the available space: at startup, when the files grow or shrink, and when the disk
+   * refuses a write.
+   */
   measured?(report: SpaceReport): void
-  /** Reports that the log files have grown by `bytes` that hold no entry. */
+  /**
+   * Reports that the last `bytes` of a log file stay unused, because the next write did not fit.
+   */
   skipped?(bytes: number): void
   /**
    * The storage has failed for good. It writes nothing more, and writes that were not reported as
@@ -146,6 +153,6 @@ export interface DiskUse {
   readonly folderBytes: number
   /** `Infinity` if that is unknown. */
   readonly freeBytes: number
-  /** The minimum size of the log, even when it is fully compacted. */
+  /** The disk space to allow for the log, even when it is fully compacted. */
   readonly smallLogBytes: number
 }

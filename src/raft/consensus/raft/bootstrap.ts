@@ -42,7 +42,10 @@ function introductionTo({ members, identities }: Bootstrap, to: Pid): Introducti
   return { type: 'introduction', hasLog: false, members, replicaId }
 }
 
-/** Records the disk of another member, and founds the group if no other member is still awaited. */
+/**
+ * Handles an `introduction`. A replica with an empty log records the sender's disk, and tries to
+ * found the group. A replica with entries answers an empty sender that the group exists.
+ */
 export function onIntroduction(
   raft: Raft,
   from: Pid,

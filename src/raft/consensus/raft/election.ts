@@ -42,8 +42,8 @@ export function campaignAtOnce(raft: Raft, context: StepContext): void {
 }
 
 /**
- * Returns whether this replica may lead: it must be a voter with a complete log and a writable
- * disk.
+ * Returns whether this replica may lead: it must be a voter that is not excluded, with a complete
+ * log and a writable disk.
  */
 function mayLead(raft: Raft, nowMs: number): boolean {
   const { recovering, isExcluded } = raft
@@ -59,8 +59,8 @@ function hasDisk(raft: Raft, nowMs: number): boolean {
 }
 
 /**
- * Returns why this replica cannot vote or be elected, if there is a reason. Other replicas show it
- * in their error messages.
+ * Returns the problem, if any, that keeps this replica from voting or being elected. Other replicas
+ * show it in their error messages.
  */
 export function hindranceOf(raft: Raft, nowMs: number): PeerPace['hindrance'] {
   if (raft.isExcluded) return 'excluded'
@@ -96,7 +96,7 @@ function askForVotes(raft: Raft, context: StepContext, effects: RaftEffect[]): v
   raft.pace.askedMs = context.nowMs
   setLeader(raft, undefined)
   raft.votes.clear()
-  // Schedule an early retry, because a voter that has not yet noticed the loss of the leader
+  // Retry early if the leader was just lost, because a voter that has not yet noticed the loss
   // ignores the request.
   retrySoon(raft, context)
   for (const to of replicasOf(log.membership)) {
@@ -143,8 +143,8 @@ export function onVoteRequest(
   context: StepContext,
   effects: RaftEffect[],
 ): void {
-  // Ignore the request while there is a current leader, so that the candidate cannot depose it
-  // (thesis, section 4.2.3).
+  // Except in a leadership transfer, ignore the request while a leader may be active, so that the
+  // candidate cannot depose it (thesis, section 4.2.3).
   const isEarly = hasPresentLeader(raft, context.nowMs) || context.nowMs < raft.voteAtMs
   if (isEarly && !isTransfer) return
   if (!preVote && term > raft.term) becomeFollower(raft, term, undefined, context)

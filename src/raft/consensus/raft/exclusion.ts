@@ -8,8 +8,8 @@ import { isAsNew } from './raft-log.ts'
 import { continues, recordOf } from './identity.ts'
 
 /**
- * Returns whether a message comes from the disk that the membership records for its sender. If not,
- * the sender gets an `exclusion`.
+ * Returns whether to accept a message, judging by its sender's disk. If that disk does not match
+ * the recorded one, the sender normally gets an `exclusion`.
  */
 export function checkIdentity(
   raft: Raft,
@@ -19,8 +19,8 @@ export function checkIdentity(
   const { bootstrap, log } = raft
   if (bootstrap !== undefined) {
     if (message.type === 'introduction' || message.type === 'exclusion') return true
-    // Accept other messages only from a disk that has introduced itself. The rest may be delayed
-    // messages of an earlier group, founded with a disk that is gone.
+    // While the log is empty, accept Raft messages only from a disk that has introduced itself.
+    // Others may be delayed messages of an earlier group, founded with a disk that is gone.
     return bootstrap.identities.get(from)?.replicaId === identity.replicaId
   }
   const recorded = log.membership.identities.get(from)
@@ -53,8 +53,8 @@ function isAhead({ term, leader, log }: Raft, from: Pid, message: RaftMessage): 
 
 /**
  * Returns whether a message may be a delayed one from a replaced disk, which the leader would
- * mistake for the new disk. Only two kinds are safe: an `introduction`, and an answer to a request
- * that was sent after the replacement.
+ * mistake for the new disk. Only two kinds are safe: an `introduction`, and an `append-answer` to a
+ * request that was sent after the replacement.
  */
 function isLate(raft: Raft, from: Pid, message: RaftMessage): boolean {
   const { role, term, log, followers } = raft
@@ -81,7 +81,10 @@ export function checkExclusion(raft: Raft): void {
   if (isRecorded && recorded?.replicaId === own.replicaId) raft.isExcluded = false
 }
 
-/** Marks this replica as excluded, so that it no longer leads, campaigns or votes. */
+/**
+ * Marks this replica as excluded, if the message refers to its current disk. The replica then no
+ * longer leads, campaigns or votes, because that disk cannot be trusted.
+ */
 export function onExclusion(
   raft: Raft,
   { replicaId, incarnation }: Exclusion,

@@ -25,8 +25,8 @@ export function acceptLeader(raft: Raft, from: Pid, term: Term, context: StepCon
   setLeader(raft, from)
   raft.leaderSeenMs = context.nowMs
   const { leaseClockDrift, electionTimeoutMs, heartbeatMs } = raft.tuning
-  // Clear the suspicion only after a heartbeat interval. A dead leader's last requests can arrive
-  // just after its other connection has closed.
+  // Treat a lost leader as alive again only after a heartbeat interval. A dead leader's last
+  // requests can arrive just after its other connection has closed.
   if (raft.lostLeader !== undefined && context.nowMs >= raft.lostLeader.atMs + heartbeatMs) {
     raft.lostLeader = undefined
   }
@@ -87,8 +87,8 @@ export function checkCommitted({ log, commitIndex }: Raft, { index, term }: LogP
 }
 
 /**
- * Returns whether the log has this entry. Compacted entries always match, because they are
- * committed.
+ * Returns whether the log has this entry. Entries before the start of the log always match, because
+ * they are committed.
  */
 function isInLog({ log }: Raft, { index, term }: LogPosition): boolean {
   return index < log.base.index || log.termAt(index) === term

@@ -14,7 +14,7 @@ export interface Voters {
 
 /** The replicas of a group. */
 export interface Membership extends Voters {
-  /** Replicas that receive the log but do not vote. */
+  /** Replicas that receive the log, but are not part of any quorum. */
   readonly learners: readonly Pid[]
   /** Outgoing voters that become learners when joint consensus ends. */
   readonly learnersNext: readonly Pid[]
@@ -23,7 +23,7 @@ export interface Membership extends Voters {
    * `reconfiguration.ts`.
    */
   readonly target: readonly Pid[]
-  /** The recorded disk of each replica. A replica without an entry is accepted with any disk. */
+  /** The recorded disk of each replica. A replica that is not listed is accepted with any disk. */
   readonly identities: ReadonlyMap<Pid, RecordedIdentity>
   /**
    * The addresses of replicas that were added later. Those of the founders come from the nodes'

@@ -20,8 +20,9 @@ const SLOW_SYNC_MS = 250
 /** The number of consecutive slow syncs that indicates a lasting problem. */
 export const SLOW_SYNCS = 3
 /**
- * A write that takes this many times as long as the previous one can be a stall. On a steady disk,
- * even a write that finishes one log file and starts the next needs fewer syncs.
+ * A write can count as a stall only if it takes more than this many times as long as the previous
+ * one. On a steady disk, even a write that waits for an earlier sync and starts a new file needs
+ * fewer syncs.
  */
 const STALL_FACTOR = 8
 
@@ -104,7 +105,7 @@ export function electionSlackMs(raft: Raft, nowMs: number): number {
 
 /**
  * Returns the sync time of the slowest disk in the fastest quorum, or Infinity if the reachable,
- * healthy replicas form no quorum. Followers hear from each other only during an election.
+ * healthy replicas form no quorum. Followers normally hear from each other only during an election.
  * @param ownMs the sync time to assume for this replica's disk
  */
 export function quorumSyncMs(raft: Raft, ownMs: number, nowMs: number): number {
@@ -113,8 +114,8 @@ export function quorumSyncMs(raft: Raft, ownMs: number, nowMs: number): number {
 }
 
 /**
- * Returns the sync time of another replica, or Infinity if that replica is silent, or cannot vote
- * or be elected.
+ * Returns the sync time of another replica. Returns Infinity if that replica is silent, or has
+ * reported that it cannot vote or be elected.
  */
 export function peerSyncMs(
   { role, pace, tuning, leaderSeenMs }: Raft,

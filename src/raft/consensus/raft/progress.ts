@@ -15,7 +15,7 @@ export interface Progress {
    * How the leader sends entries:
    * - `probe`: one request at a time, until it finds where the logs match;
    * - `replicate`: requests are pipelined (thesis, section 10.2);
-   * - `snapshot`: the entries that the follower needs are compacted, so it gets a snapshot.
+   * - `snapshot`: the follower gets a snapshot, because it is empty or needs compacted entries.
    */
   state: 'probe' | 'replicate' | 'snapshot'
   /** The highest index up to which the follower's log is known to match and be durable. */
@@ -53,7 +53,7 @@ export interface Progress {
   awaited: Index
   /** The deadline for sending a newer commit index, unless an append request carries it earlier. */
   commitDueMs: number
-  /** When the follower last answered. */
+  /** When the follower last answered, or showed another sign of life. */
   answeredMs: number
   /** The latest heartbeat round that the follower has answered. */
   round: number
@@ -80,8 +80,8 @@ export interface SnapshotTransfer {
   /** Whether the next bytes are being read from the disk. */
   isReading: boolean
   /**
-   * When the transfer last made progress, or its unacknowledged bytes could last be assumed to be
-   * in transit.
+   * When the wait before a resend began. The wait restarts whenever the transfer makes progress,
+   * and while the unacknowledged bytes may still be in transit.
    */
   movedMs: number
   /**

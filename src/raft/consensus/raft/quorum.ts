@@ -12,7 +12,7 @@ export type VoteResult = 'won' | 'lost' | 'pending'
 
 /**
  * Returns the largest value that a quorum has reached. If `valueOf` returns each replica's durable
- * index, that is the commit index.
+ * index, that is the highest index that may be committed.
  *
  *     1 has 5, 2 has 3, 3 has 7: two of three have at least 5
  *
@@ -24,8 +24,8 @@ export function quorumValue({ voters, outgoing }: Voters, valueOf: (pid: Pid) =>
 
 function majorityValue(voters: readonly Pid[], valueOf: (pid: Pid) => number): number {
   if (voters.length === 0) return Infinity
-  // Use an insertion sort. This runs at every step, and for a few voters `sort` takes several times
-  // as long.
+  // Use an insertion sort. This runs at every step of a leader, and for a few voters `sort` takes
+  // several times as long.
   const ascending: number[] = []
   for (const pid of voters) {
     const value = valueOf(pid)

@@ -108,12 +108,12 @@ export class RaftLog {
     return (this.#changes.at(-1) as MembershipChange).membership
   }
 
-  /** The index of the latest membership entry. */
+  /** The index of the latest membership entry, or of `base` if that entry was compacted. */
   get membershipIndex(): Index {
     return (this.#changes.at(-1) as MembershipChange).index
   }
 
-  /** The memberships of all entries after `base`. */
+  /** The memberships that the entries after `base` contain. */
   get laterMemberships(): readonly Membership[] {
     return this.#changes.slice(1).map(({ membership }) => membership)
   }
@@ -139,7 +139,9 @@ export class RaftLog {
     return this.membership
   }
 
-  /** Discards all entries, and restarts the log after `base`, the last entry of a snapshot. */
+  /**
+   * Discards all entries, and restarts the log after `base`, such as the last entry of a snapshot.
+   */
   restart(base: LogPosition, membership: Membership): void {
     this.#base = base
     this.#lastIndex = base.index

@@ -152,7 +152,7 @@ export interface ChangeRequest {
  * - `done`: the membership is as requested;
  * - `in-progress`: another change is in progress, so this one has not begun;
  * - `no-voters`: no replica with the log would be left;
- * - `not-caught-up`: a new replica does not answer, or falls behind.
+ * - `not-caught-up`: a new replica does not answer, falls behind, or has another group's folder.
  */
 export type ChangeOutcome = 'done' | 'in-progress' | 'no-voters' | 'not-caught-up'
 
@@ -206,7 +206,7 @@ export interface ForwardedProposal {
 
 /**
  * Introduces a replica with an empty log to the others, or answers such an introduction: see
- * `bootstrap.ts`.
+ * `bootstrap.ts`. A replica with entries also sends it just to identify itself to a peer.
  */
 export interface Introduction {
   readonly type: 'introduction'

@@ -88,10 +88,11 @@ export interface Raft {
    */
   lostLeader: { readonly pid: Pid; readonly atMs: number } | undefined
   /**
-   * The replica grants no vote before this time, because a leader may still rely on its read lease.
+   * The replica grants no vote before this time, except in a leadership transfer, because a leader
+   * may still rely on its read lease.
    */
   voteAtMs: number
-  /** The votes received in the current election. */
+  /** Whether each voter that has answered in the current election granted its vote. */
   readonly votes: Map<Pid, boolean>
 
   /** The log matches the leader's up to this index, whether durable or not. */
@@ -110,7 +111,7 @@ export interface Raft {
   uncommittedBytes: number
   /**
    * The start of the leader's read lease: when it sent the latest heartbeat round that a quorum has
-   * answered.
+   * answered. No other replica can lead while the lease is valid.
    */
   leaseFromMs: number
   /** The send times of the heartbeat rounds that no quorum has answered yet, oldest first. */
@@ -129,7 +130,7 @@ export interface Raft {
   /** The numbers of the last write that was issued, and of the last write that is durable. */
   lastWrite: number
   durableWrite: number
-  /** The number of the write that saves the current term. */
+  /** The number of the write that saves the current term and vote. */
   termWrite: number
   readonly writesInFlight: RingQueue<WriteInFlight>
   /** Votes and vote requests that are held back until their write is durable, oldest first. */
@@ -138,11 +139,12 @@ export interface Raft {
   status: ReplicaStatus
 }
 
-/** The reasons why a running replica cannot vote or be elected. */
+/** The problems that can keep a running replica from voting or being elected. */
 export const HINDRANCES = ['recovering', 'excluded', 'disk-full', 'disk-stalled'] as const
 
 /**
- * A peer's round-trip time, its sync time, and the reason why it cannot vote or be elected, if any.
+ * A peer's round-trip time, its sync time, and any problem that keeps it from voting or being
+ * elected.
  */
 export interface PeerPace {
   readonly roundTripMs: number
@@ -164,15 +166,18 @@ export interface Pace {
    */
   slowSyncs: number
   blockedSyncs: number
-  /** The latest wait for a blocked event loop that came after several such waits in a row. */
+  /**
+   * The latest long wait for a blocked event loop. It is recorded only if several syncs in a row
+   * had such a wait.
+   */
   lastBlocked: { readonly ms: number; readonly atMs: number } | undefined
-  /** When each connected replica last sent a message. */
+  /** When the last message from each connected replica arrived. */
   readonly heardMs: Map<Pid, number>
   /** When this replica last started a pre-vote, or stepped down. */
   askedMs: number
   /**
-   * The measurements of peers that are slow, or that cannot vote or be elected. Other peers have no
-   * entry.
+   * The measurements of the peers that are slow or have reported a problem. Other peers are not
+   * listed.
    */
   readonly peers: Map<Pid, PeerPace & { readonly atMs: number }>
 }
@@ -380,7 +385,7 @@ export type RaftEvent =
    * lease.
    */
   | { readonly type: 'read'; readonly ticket: unknown; readonly lease: boolean }
-  /** The address of a replica refuses connections, or another incarnation answers there. */
+  /** The link to a replica has gone down. */
   | { readonly type: 'peer-lost'; readonly pid: Pid }
   /** Starts an election now. */
   | { readonly type: 'campaign' }

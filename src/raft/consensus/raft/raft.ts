@@ -275,8 +275,8 @@ function onWritten(
 }
 
 /**
- * Treats progress of a long message as a sign of life, so that a slow link does not cause an
- * election. It does not extend the leader's lease, which depends only on heartbeat rounds.
+ * Treats the progress of a long message or backlog as a sign of life, so that a slow link does not
+ * cause an election. It does not extend the leader's lease, which depends only on heartbeat rounds.
  */
 function onHeard(raft: Raft, pid: Pid, context: StepContext): void {
   const progress = raft.followers.get(pid)

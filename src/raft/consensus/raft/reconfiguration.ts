@@ -226,7 +226,7 @@ function settle(raft: Raft, changed: Membership | string, nowMs: number): Member
 
 /**
  * Advances a learner's catch-up rounds. The learner is ready once it completes a round within one
- * election timeout.
+ * election timeout, plus the slack for slow links and disks.
  */
 function catchUp(
   raft: Raft,

@@ -54,8 +54,8 @@ export function enterTerm(raft: Raft, term: Term, votedFor: Pid | undefined): vo
 }
 
 /**
- * Sets the leader. Pending local reads are queued again for the new leader, and forwarded reads are
- * dropped.
+ * Sets the leader. Pending local reads are queued again for the new leader, and the reads of other
+ * replicas are dropped.
  */
 export function setLeader(raft: Raft, leader: Pid | undefined): void {
   if (raft.leader === leader) return

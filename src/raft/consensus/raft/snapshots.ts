@@ -30,8 +30,8 @@ type Event<Type extends RaftEvent['type']> = Extract<RaftEvent, { readonly type:
 
 /**
  * Records a new local snapshot, and compacts the log only up to the previous snapshot, so that most
- * followers that were away can catch up from the log. The entries after a snapshot that is being
- * sent are kept too.
+ * followers that were away can catch up from the log. If an older snapshot is kept for a transfer,
+ * so are the entries after it.
  */
 export function onSnapshotTaken(
   raft: Raft,
@@ -57,7 +57,9 @@ function sentSnapshot(raft: Raft, transfer?: SnapshotTransfer): SavedSnapshot | 
   return kept !== undefined && kept.last.index >= raft.log.base.index ? kept : raft.snapshot
 }
 
-/** Compacts the log up to the latest snapshot. Followers that were away then need the snapshot. */
+/**
+ * Compacts the log up to the latest snapshot. Followers that were away may then need the snapshot.
+ */
 export function compactFully(raft: Raft, effects: RaftEffect[]): void {
   if (raft.snapshot !== undefined) compact(raft, raft.snapshot.last.index, effects)
 }
@@ -70,14 +72,17 @@ function compact({ log }: Raft, index: Index, effects: RaftEffect[]): void {
 
 /**
  * Returns whether a follower needs a snapshot because the leader has compacted its next entry. An
- * empty follower also gets the snapshot, which is usually smaller than the entries that it
- * includes.
+ * empty follower also gets the snapshot if there is one, because it is usually smaller than the
+ * entries that it includes.
  */
 export function lacksEntries({ log, snapshot }: Raft, { next }: Progress): boolean {
   return next <= log.base.index || (next === 1 && snapshot !== undefined)
 }
 
-/** Sends the next chunk of a snapshot, if the window has room. */
+/**
+ * Starts reading the next chunk of a snapshot for a follower, if the send window has room.
+ * `onSnapshotRead` sends the chunk.
+ */
 export function sendSnapshot(
   raft: Raft,
   to: Pid,
@@ -217,7 +222,10 @@ export function onSnapshotPart(
   effects.push({ type: 'write-snapshot', id, offset, bytes, isLast })
 }
 
-/** Acknowledges a written chunk, so that the leader can send more. */
+/**
+ * Acknowledges a written chunk, so that the leader can send more. If the write has failed, the
+ * transfer starts over.
+ */
 export function onSnapshotWritten(
   raft: Raft,
   { id, end, isWritten }: Event<'snapshot-written'>,

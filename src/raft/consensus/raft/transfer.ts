@@ -1,8 +1,8 @@
 /**
  * Leadership transfer (thesis, section 3.10).
  *
- * The leader holds new proposals until the target has every entry, and then sends `timeout-now`.
- * The target campaigns at once, and the others vote even though they have a leader.
+ * The leader holds new proposals, and sends `timeout-now` once the target has every entry. The
+ * target campaigns at once, and the others vote even though they have a leader.
  *
  * After `timeout-now`, the old leader serves no lease reads, because the target may win before the
  * old leader learns of it.
@@ -18,12 +18,16 @@ import { appendHeld, sendEntries } from './leadership.ts'
 import { peerSyncMs, slackMs } from './pace.ts'
 
 /**
- * How long to hold proposals after `timeout-now`, in election timeouts. A new entry would cost the
- * target the election, but after two timeouts the senders retry their proposals.
+ * How many election timeouts to hold proposals for a target that was sent `timeout-now`. A new
+ * entry would cost the target the election, but after two timeouts the senders retry their
+ * proposals.
  */
 const LATE_TIMEOUTS = 1.75
 
-/** Begins a leadership transfer to `to`, or to the voter with the most entries. */
+/**
+ * Begins a leadership transfer to `to`, or by default to the responsive voter with the most
+ * entries. A follower forwards its own request to the leader.
+ */
 export function startTransfer(
   raft: Raft,
   from: Pid,

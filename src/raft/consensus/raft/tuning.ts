@@ -4,7 +4,8 @@
 export interface RaftTuning {
   /**
    * A follower starts an election after one to two times this long without a message from the
-   * leader. A leader steps down after this long without answers from a quorum.
+   * leader. A leader steps down after this long without answers from a quorum. Slow links and disks
+   * can add to these times.
    */
   readonly electionTimeoutMs: number
   /** A leader sends heartbeats this often. */
@@ -15,15 +16,15 @@ export interface RaftTuning {
    */
   readonly commitDelayMs: number
   /**
-   * A write that takes longer than this counts as stalled, unless the group's other disks are slow
-   * too. A replica with a stalled disk does not lead.
+   * A write that takes longer than this counts as stalled, unless the group has to rely on slow
+   * disks. A replica with a stalled disk does not lead.
    */
   readonly diskStallMs: number
   /** Maximum bytes of entries per append request. A larger block is sent alone. */
   readonly appendBytesMax: number
   /** Maximum number of blocks per append request. */
   readonly appendBlocksMax: number
-  /** Maximum bytes of unacknowledged entries per follower. */
+  /** The leader stops sending entries to a follower while this many bytes are unacknowledged. */
   readonly inFlightBytesMax: number
   /** A leader refuses proposals while it has more bytes of uncommitted entries than this. */
   readonly uncommittedBytesMax: number
@@ -46,7 +47,7 @@ export interface RaftTuning {
    */
   readonly checkQuorum: boolean
   /**
-   * The maximum relative drift between two clocks, as a fraction. If it is set, a leader answers
+   * The maximum relative drift between two clocks, as a fraction. If it is set, a leader may answer
    * reads without a round of heartbeats while its lease lasts (thesis, section 6.4.1).
    */
   readonly leaseClockDrift: number | undefined

@@ -13,7 +13,7 @@ import { recordOf } from './identity.ts'
 const FOUNDINGS = 2 ** 48
 
 /**
- * Returns the membership with the highest version that all its replicas support, capped at
+ * Returns the membership raised to the highest version that all its replicas support, but not above
  * `targetVersion`.
  */
 export function withCommonVersion(raft: Raft, membership: Membership): Membership {

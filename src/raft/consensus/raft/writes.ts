@@ -120,7 +120,8 @@ export function syncBeganMs({ writesInFlight, pace }: Raft): number {
 
 /**
  * Returns when the oldest write in flight counts as stalled, or Infinity if there is none. The
- * limit is longer if the other disks are slow too, because another leader would be no better.
+ * limit is longer if the group has to rely on slow disks, because another leader would be no
+ * better.
  */
 export function stallsAtMs(raft: Raft, nowMs: number): number {
   const isSlow = (syncMs: number): boolean => SYNCS_PER_WRITE * syncMs > raft.tuning.diskStallMs

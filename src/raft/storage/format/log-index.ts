@@ -23,8 +23,8 @@ const REGION_BYTES = 65_536
 /** The regions of a log, in ascending order of both first entry and place. */
 export class LogIndex {
   /**
-   * The number of truncations so far. A read that overlaps a truncation may miss its entry, and
-   * must be retried.
+   * How often the log was truncated or the index cleared. A read that overlaps such a change may
+   * miss its entry, and must be retried.
    */
   truncations = 0
   readonly #regions: LogRegion[] = []
@@ -45,7 +45,7 @@ export class LogIndex {
     if (!isNear) regions.push({ first, place })
   }
 
-  /** Forgets all regions, because the log restarts after a snapshot. */
+  /** Forgets all regions, because a snapshot has replaced all entries. */
   clear(): void {
     this.#regions.length = 0
     this.truncations++

@@ -32,8 +32,8 @@ export function* readBlocks(
     const end = next?.place.segment === segment ? next.place.offset : Infinity
     while (reader.offset < end) {
       const record = yield* reader.next(Math.max(0, bytesMax - bytes) + SEARCH_BYTES)
-      // Stop at a break in the chain of records, because a reused segment has stale records after
-      // its last one.
+      // Stop at a break in the chain of records, because a reused segment may have stale records
+      // after its last one.
       if (record === undefined || (before !== undefined && !follows(record.head, before))) break
       before = record.head
       for (const block of record.blocks) {

@@ -31,8 +31,8 @@ import { getUint64, setUint64 } from '../../consensus/log/uint64.ts'
 export interface LogFormat {
   readonly checksum: Checksum
   /**
-   * A random 32-bit start value for the checksums. Records of another log therefore never validate,
-   * even if an entry contains them.
+   * A random 32-bit start value for the checksums. Records of another log therefore do not
+   * validate, even if an entry contains them.
    */
   readonly logId: number
 }

@@ -100,7 +100,7 @@ const SEARCH_STEP = SEARCH_BYTES - HEAD_BYTES + 8
 
 /** The segments and the snapshot in a folder. */
 export interface LogFiles {
-  /** The number of the first segment. Earlier segments are gone. */
+  /** The number of the first segment to read. Earlier segments are gone or no longer needed. */
   readonly firstSegment: number
   /** One past the number of the last segment. Stale records may follow the end of the log. */
   readonly endSegment: number
@@ -202,7 +202,7 @@ function replay(
 }
 
 /**
- * Restarts the log at the snapshot, unless the log has the snapshot's last entry. It lacks that
+ * Restarts the log at the snapshot, unless the log has the snapshot's last entry. It can lack that
  * entry if the replica crashed while installing the snapshot, or if its own snapshot was ahead of
  * its durable log.
  * @returns false if entries are missing between the snapshot and the log
