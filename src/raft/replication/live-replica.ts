@@ -122,10 +122,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /** The jobs of `whileLeader`. */
   readonly jobs: RunningWork
   /**
-   * Emits whenever the replica is known to reach no majority, and at once if that is already so.
+   * Emits whenever the replica is known to be out of contact with its group, as when it reaches no
+   * majority. Emits at once if that is already so.
    */
   readonly outOfContact: Observable<unknown>
-  /** False once the replica has failed or begun to close. */
+  /** False once the replica has ended, because it has failed or was closed. */
   isLive = true
   /** Set if the state machine is a store. */
   store: ManagedStore | undefined
@@ -262,8 +263,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   /**
-   * The random number that distinguishes the group from others of its name; undefined until version
-   * 2 is applied.
+   * The random number that distinguishes the group from others of its name; undefined until a
+   * version above 1 is applied.
    */
   get founding(): number | undefined {
     return this.#commands.applier.membership.founding
@@ -386,8 +387,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   /**
-   * Stops the `whileLeader` jobs and transfers the leadership, so that another node runs them while
-   * this node drains.
+   * If `whileLeader` is in use, stops its jobs and transfers the leadership, so that another node
+   * runs them while this node drains.
    */
   #onNodeClosing(): void {
     if (REPLICA_OWNERS.get(this.status)?.hasJobs !== true) return
@@ -517,8 +518,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   /**
-   * Fails the pending calls of a removed replica. The replica keeps running, because it may be
-   * added again.
+   * Ends the pending commands, reads and membership changes of a removed replica. The replica keeps
+   * running, because it may be added again.
    */
   #onRemoved(): void {
     const problem = `replica ${this.pid} was removed from "${this.group}"`
@@ -558,7 +559,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       this.#condition.warn(`failed while it was closing: ${error.message}`)
       return
     }
-    // Warn unless `status` has a subscriber and the failure is also reported by `logTo` or by a
+    // Warn unless `status` has a subscriber and the failure is also reported by a logger or by a
     // store. A subscriber alone may swallow the error.
     const isLogged = servicesBehind(this.#mailbox)?.errors.isLogged === true
     const isSeen = this.#condition.status.observed && (isLogged || this.store !== undefined)

@@ -64,7 +64,10 @@ export interface RunningReplica {
   readonly snapshots: SnapshotWriter
   readonly compaction: Compaction
   readonly scheduler: SchedulerLike
-  /** Whether the last run shut down cleanly and saved its commit index. */
+  /**
+   * Whether the last run shut down cleanly, and marked its saved commit index as valid for local
+   * reads.
+   */
   readonly wasClosed: boolean
   /** See `SavedState.missingFile`. */
   readonly missingFile: string | undefined
@@ -88,14 +91,14 @@ export interface ReplicaHandler {
   /**
    * The replica has become the leader.
    *
-   * @param isStateCurrent whether every command in the log has been applied
+   * @param isStateCurrent whether every command in the log is known to be applied
    * @returns a command to append before all others of the term, or undefined
    */
   onElected(isStateCurrent: boolean): unknown
   /** The read may run now. */
   onReadable(ticket: unknown): void
   onIgnored(from: Pid, reason: MessageProblem): void
-  /** A new membership has been appended or committed. */
+  /** The latest or the committed membership has changed, or was loaded at startup. */
   onMembership(): void
   onChangeAnswered(answer: Omit<ChangeAnswer, 'type'>): void
   /** A snapshot has replaced the state. The results of the commands in it were not reported. */
@@ -131,7 +134,10 @@ export class ReplicaDriver {
   #links: Links
   #timer: Subscription | undefined
   #timerAtMs = Infinity
-  /** The proposals of the current task, which are batched into one event and one write. */
+  /**
+   * The proposals of the current task. They are batched into one event, so that a leader appends
+   * them in one write.
+   */
   #proposals: Proposal[] = []
   /** The storage's `blockedMs` at the last sync. */
   #blockedMs = 0
@@ -186,7 +192,7 @@ export class ReplicaDriver {
     })
   }
 
-  /** Queues proposals. All proposals of one task are appended in one write. */
+  /** Queues proposals. All proposals of one task are passed to Raft in one step. */
   propose(proposals: readonly Proposal[]): void {
     if (this.#proposals.length === 0) {
       // Use `timer` instead of scheduling an action, because a `Subscription` would keep the
@@ -213,7 +219,10 @@ export class ReplicaDriver {
     this.#run({ type: 'change', id, change })
   }
 
-  /** Asks the leader to transfer its leadership to `to`, or to any replica if `to` is undefined. */
+  /**
+   * Asks the leader to transfer its leadership to `to`, or to a voter of its choice if `to` is
+   * undefined.
+   */
   transfer(to: Pid | undefined): void {
     this.#run({ type: 'transfer', to })
   }
@@ -479,7 +488,7 @@ export class ReplicaDriver {
         this.#handler.onChangeAnswered(effect)
         return
       case 'refused':
-      // Nothing to do: `Proposals` retries refused proposals.
+      // Nothing to do: proposers retry the commands that get no result.
     }
   }
 

@@ -39,7 +39,7 @@ export class ReplicaLifecycle {
   /** Why the replica has ended. */
   end: ClusterError | undefined
   isShutDown = false
-  /** The subscriptions that last until the replica stops serving calls. */
+  /** The subscriptions that end when the replica fails or shuts down. */
   readonly subscriptions = new Subscription()
   readonly closed = new ReplaySubject<void>()
   readonly #setup: LifecycleSetup

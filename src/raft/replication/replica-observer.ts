@@ -19,8 +19,8 @@ export interface ReplicaObserver {
     nowMs: number,
   ): void
   /**
-   * A command has been applied to the state machine. `outcome` has its result and the hash of the
-   * state.
+   * A command has been applied to the state machine. `outcome` has its result or error, and the
+   * hash of the state.
    */
   applied(pid: Pid, group: string, header: CommandHeader, index: Index, outcome: unknown): void
 }

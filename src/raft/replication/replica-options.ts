@@ -20,8 +20,8 @@ import type { ReplicaOptions } from './replica.ts'
 import { TARGET_VERSIONS, declaredVersion } from './state/state-machine.ts'
 
 /**
- * Heartbeats per election timeout. There are few, because each costs an idle process a few
- * milliseconds.
+ * The default number of heartbeats per election timeout. There are few, because each costs an idle
+ * process a few milliseconds.
  */
 const HEARTBEATS = 4
 /**

@@ -135,7 +135,7 @@ function isRequest(value: unknown): value is AdminRequest {
   if (type === 'compact') return true
   if (type === 'locks') return typeof after === 'string'
   if (type !== 'change' || !isObject(change)) return false
-  // Check only the pids here. `Replica.change` validates the rest.
+  // Check only the pids in `add` here. `Replica.change` validates the rest.
   const { add = [] } = change
   return Array.isArray(add) && add.every((peer) => isObject(peer) && isPid(peer['pid']))
 }

@@ -16,7 +16,8 @@ interface LockOwner {
 }
 
 /**
- * Tracks how long each lock has been held. After a snapshot is loaded, the ages start again from 0.
+ * Tracks how long each lock has been held. Snapshots do not include the ages, so a holder that is
+ * first seen in a snapshot starts at age 0.
  */
 export class LockAges {
   /**

@@ -13,8 +13,8 @@ const WINDOW_MS = 200
 const TIMED_EVERY = 16
 
 /**
- * The window of commands in flight. It grows by one with each result, as long as the subscribers
- * are fast.
+ * The window of commands in flight. It grows by at most one with each result, and shrinks if the
+ * subscribers are slow.
  */
 export class CommandWindow {
   commands: number = COMMANDS.first

@@ -11,8 +11,8 @@
  *     commands   a1 b1 a2 │ c1 │ a3 d1 a4
  *     blocks     sent     │sent│ waits until a1 and a2 have results
  *
- * The commands after a waiting command wait too. Without faults, the order across keys is therefore
- * kept as well.
+ * The commands after a waiting command wait too, so without faults the order across keys is kept as
+ * well. Only a command whose `keys` are undefined may overtake.
  */
 import type { BlockBudget } from '../members/message-budget.ts'
 

@@ -6,9 +6,9 @@
  *                 └── another leader, or the oldest one has waited for a while
  *
  * A retried command may be in the log twice. It keeps its sequence number, so it is applied only
- * once. Only a window of commands is in flight at a time. Upkeep commands, such as lease renewals,
- * bypass the window and so never wait behind many others. `KeySequencer` keeps retries from
- * reordering the commands of a key.
+ * once. Only a window of commands is in flight at a time, so that upkeep commands, such as lease
+ * renewals, never wait behind many others. Upkeep commands bypass the window. `KeySequencer` keeps
+ * retries from reordering the commands of a key.
  */
 import { type BlockBudget, blockBudget } from '../members/message-budget.ts'
 import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
@@ -36,7 +36,7 @@ export interface PendingCommand {
   readonly payload: Uint8Array
   readonly isUpkeep?: boolean
   readonly keys?: CommandKeys
-  /** Called once, with the command's outcome. */
+  /** Called once with the command's outcome, unless the command is cancelled. */
   settle(outcome: PendingOutcome): void
 }
 
@@ -156,7 +156,8 @@ export class Proposals {
   }
 
   /**
-   * Handles a change of leader. Resends everything, because the old leader may have lost it.
+   * Handles a change of leader. Resends everything to a new leader, because the old leader may have
+   * lost it.
    * @param isOpen whether there is a leader
    */
   onLeader(isOpen: boolean): void {

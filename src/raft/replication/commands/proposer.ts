@@ -24,7 +24,7 @@ import type { CommandKeys } from './key-sequencer.ts'
 const PENDING_MAX = 10_000
 /** Maximum total size of the unanswered commands, whatever their number. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024
-/** The exclusive upper bound of session nonces. */
+/** The exclusive upper bound of the session nonces that proposers draw. */
 export const NONCES = 2 ** 48
 
 type Caller = 'user' | 'library' | 'upkeep'
@@ -33,7 +33,10 @@ export interface ProposerSetup {
   readonly group: string
   /** Maximum number of unanswered commands. Default: 10,000. */
   readonly maxPending?: number | undefined
-  /** Commands are resent if the oldest has no result after this time. Default: never. */
+  /**
+   * The interval between calls of `Proposals.checkProgress`, which resends stuck commands. Default:
+   * no resends on a timer.
+   */
   readonly retryMs?: number
   /** Returns whether a command that has waited this long may be merely slow instead of lost. */
   readonly mayBeSlow?: (waitedMs: number) => boolean
@@ -71,7 +74,7 @@ export class Proposer<Command, Result> {
     )
   }
 
-  /** Maximum size of an encoded command. */
+  /** Maximum size of an encoded command, without its header. */
   get commandBytesMax(): number {
     return (this.#setup.budget?.().commandBytes ?? COMMAND_BYTES_MAX) - COMMAND_OFFSET
   }
@@ -190,8 +193,8 @@ export class Proposer<Command, Result> {
   }
 
   /**
-   * Schedules a flush in a microtask, so that the commands of one task go to the leader in one
-   * message.
+   * Schedules a flush in a microtask, so that the commands of one task are sent to the leader
+   * together.
    */
   #scheduleFlush(): void {
     this.#flush ??= asapScheduler.schedule(() => {

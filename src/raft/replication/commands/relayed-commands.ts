@@ -28,9 +28,9 @@ export interface BlockOutcome {
   readonly session: Index
   readonly nonce?: number | undefined
   readonly applied: readonly (readonly [number: number, index: Index, result: unknown])[]
-  /** The commands for which the state machine threw. */
+  /** The commands for which the state machine threw, or whose result is too large to send. */
   readonly failed: readonly (readonly [number: number, message: string])[]
-  /** The commands whose session had been evicted. */
+  /** The commands whose session is unknown, usually because it was evicted. */
   readonly expired: readonly number[]
   /**
    * Whether some results did not fit into the message. The client resends those commands to get
@@ -177,7 +177,7 @@ export class RelayedCommands {
   }
 
   /**
-   * Handles a change of leader by proposing all pending blocks again.
+   * Handles a change of leader. Proposes all pending blocks again if there is a leader.
    * @param hasLeader whether there is a leader now
    */
   onLeader(hasLeader: boolean): void {

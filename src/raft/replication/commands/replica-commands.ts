@@ -68,7 +68,10 @@ export class ReplicaCommands<State, Command, Result> {
     })
   }
 
-  /** Resends all unanswered commands after a change of leader. */
+  /**
+   * Resends all unanswered commands if there is a leader. It is called after a change of leader,
+   * and after a snapshot is loaded.
+   */
   onLeader(hasLeader: boolean): void {
     this.proposer.proposals.onLeader(hasLeader)
     this.relayed.onLeader(hasLeader)

@@ -32,7 +32,8 @@ interface Session {
  * - `new`: apply it, and `settle` its result;
  * - `repeated`: it was applied, with this result;
  * - `outdated`: it was applied, and its client has the result;
- * - `expired`: its session was evicted. The command may have been applied.
+ * - `expired`: its session is unknown, usually because it was evicted. The command may have been
+ *   applied.
  */
 export type CommandState =
   | { readonly type: 'new' | 'outdated' | 'expired' }
@@ -62,8 +63,8 @@ export class Sessions {
   }
 
   /**
-   * Classifies a command as new or as a duplicate, and drops the cached results that its client has
-   * confirmed.
+   * Classifies a command as new, duplicate or expired, and drops the cached results that its client
+   * has confirmed.
    */
   admit({ session: name, number, settled }: CommandHeader, index: Index): CommandState {
     const session = this.#sessions.get(name)

@@ -64,7 +64,8 @@ export class FailureCheck {
   }
 
   /**
-   * Clears a difference, because the peer's state has the same hash at that entry or a later one.
+   * Handles a peer's matching hash at `index`, which clears a difference at that entry or an
+   * earlier one.
    */
   onMatch(pid: Pid, index: Index): void {
     if (index >= (this.#differing.get(pid)?.index ?? Infinity)) this.#differing.delete(pid)

@@ -43,7 +43,7 @@ export interface ConditionSource {
   nowMs(): number
   /** Returns the Raft state, or undefined until the storage is open. */
   raft(): Raft | undefined
-  /** Returns the problem tracker, or undefined unless the replica is running. */
+  /** Returns the problem tracker, or undefined before the storage is open and after a failure. */
   problems(): ReplicaProblems | undefined
   figures(): ReportFigures
 }
@@ -69,7 +69,7 @@ export class ReplicaCondition {
   readonly #logEvents: Subject<ReplicaLogEvent>
   readonly #ignored = new Set<string>()
   readonly #warned = new Set<string>()
-  /** Why the replica has failed, and its last status. */
+  /** Why the replica has failed, and the status to report from then on. */
   #failure: { readonly error: ClusterError; readonly status: ReplicaStatus } | undefined
   #announced: Partial<ReplicaReport> = { state: 'starting', voters: [] }
   #stateSinceMs: number
@@ -183,8 +183,8 @@ export class ReplicaCondition {
   }
 
   /**
-   * Warns of a malformed state machine, once per process, because all replicas of a group run the
-   * same code.
+   * Warns of a malformed state machine. One process warning is enough, because all replicas of a
+   * group run the same code.
    */
   onWrongForm(text: string): void {
     const { mailbox, group } = this.#source

@@ -9,11 +9,11 @@ import type { RunningReplica } from '../replica-driver.ts'
 import { type ReplicationState, TICK_MS } from './replication-state.ts'
 
 /**
- * Replication counts as stalled after this long without a commit, or after three election timeouts
- * if that is longer.
+ * The minimum time without progress after which pending entries or a disk write count as stalled.
+ * Entries also get at least three election timeouts to commit.
  */
 const STALL_MS = 5_000
-/** The longer time that a commit may take while a slow link is still transferring entries. */
+/** The longer time that a commit may take while a slow link is still transferring data. */
 export const SLOW_LINK_MS = 60_000
 const STALL_TICKS = STALL_MS / TICK_MS
 /**
@@ -104,7 +104,10 @@ export class ReplicaProblems {
     return scheduler.now() < atMs + BLOCKED_MEMORY_MS ? Math.round(ms) : undefined
   }
 
-  /** Returns why the replica is in `state`, as a phrase that follows "the replica". */
+  /**
+   * Returns why the replica is in `state`, as a phrase that follows "the replica". Returns
+   * undefined if no tracked problem explains it.
+   */
   describe(state: ReplicaState): string | undefined {
     if (state === 'diverged') return this.#mismatch()
     if (state === 'disk-full')

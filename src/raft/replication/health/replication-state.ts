@@ -48,9 +48,9 @@ export class ReplicationStateTracker {
   readonly #openedMs: number
   /** The index of the state at the last clean shutdown, or otherwise the index of the snapshot. */
   readonly #savedIndex: Index
-  /** After a crash, the last index of the log, which the previous run may have applied. */
+  /** After a crash, the highest index that the previous run may have applied; otherwise 0. */
   readonly #reachedIndex: Index
-  /** The highest commit index that a leader has sent. */
+  /** The highest commit index that the latest leader has sent. */
   #leaderCommit: Index = 0
   /** The commit index at each of the last ticks, oldest first. */
   readonly #commits: Index[] = []
@@ -279,8 +279,8 @@ export class ReplicationStateTracker {
       this.#wasMember ||= log.membership.identities.get(pid)?.replicaId === raft.identity.replicaId
       return false
     }
-    // A joining replica replays memberships that lack it. So it counts as removed only if no leader
-    // has contacted it.
+    // A joining replica replays memberships that lack it. So treat its absence as a removal only if
+    // no leader has contacted it.
     if (!this.#wasMember) return this.#contactMs === -Infinity && this.#isCutOff()
     return updater.appliedIndex >= log.membershipIndex || this.#isCutOff()
   }

@@ -94,8 +94,8 @@ export class ChangeRequests {
   }
 
   /**
-   * Ends all requests, because this replica was removed and will get no answers. A removal succeeds
-   * if the new membership already reflects the whole request.
+   * Ends all requests, because this replica was removed and will get no answers. A request to
+   * remove members succeeds if `voters` already reflects all its removals and additions.
    */
   onRemoved(voters: readonly Pid[], error: ClusterError): void {
     for (const [id, { change }] of this.#pending) {

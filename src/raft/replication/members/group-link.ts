@@ -156,7 +156,10 @@ export class GroupLink {
     for (const lane of this.#lanes.values()) lane.close()
   }
 
-  /** Sends a note if the peer's release is known to understand it. Returns whether it was sent. */
+  /**
+   * Sends a note, if the peer belongs to this group and its release is known to understand the
+   * note. Returns whether it was sent.
+   */
   note(to: Pid, note: Note): boolean {
     const limits = this.#peers.get(to)
     if (limits === undefined || this.#raft.foreigners.has(to)) return false
@@ -177,8 +180,8 @@ export class GroupLink {
   }
 
   /**
-   * Forgets what is known about a peer, because it may come back with a different release or
-   * different limits.
+   * Drops a peer's pending messages and forgets its limits, because it may come back with a
+   * different release or different limits.
    */
   forget(pid: Pid): void {
     this.#peers.delete(pid)
@@ -188,8 +191,8 @@ export class GroupLink {
   }
 
   /**
-   * Decodes a received message. Returns undefined if it is for another group, or is not complete
-   * yet.
+   * Decodes a received message. Returns undefined if it is for another group, or if pieces of it
+   * are missing.
    */
   receive(from: Pid, msg: unknown): Arrival | undefined {
     if (!isPacketOf(this.#group, msg)) return undefined
@@ -270,8 +273,9 @@ export class GroupLink {
   }
 
   /**
-   * Returns a function that cuts a message into pieces. Returns undefined if not even a piece fits;
-   * the message then becomes a dead letter that explains why.
+   * Returns a function that cuts a message into pieces. Returns undefined if the message is a piece
+   * itself, or if not even a piece fits. An oversized message then becomes a dead letter that
+   * explains why.
    */
   #split(
     msg: Fields,

@@ -39,10 +39,11 @@ export class MemberPeers {
    */
   readonly #farewells = new Map<Pid, Subscription>()
   /**
-   * The members in the log, plus the recently removed ones. Undefined until the storage is open.
+   * The other members whose addresses are in the log, plus the recently removed ones. Undefined
+   * until the storage is open.
    */
   #members: Map<Pid, Peer> | undefined
-  /** The members in the latest membership entry. Undefined until the storage is open. */
+  /** The addresses in the latest membership entry. Undefined until the storage is open. */
   #logged: Peers | undefined
   #known: Peers
   #emitted = ''
@@ -109,9 +110,9 @@ export class MemberPeers {
   }
 
   /**
-   * Records newly added members in the node's list of peers, which overrides their earlier removal
-   * from it. A changed address counts as an addition, because one snapshot may include both a
-   * member's removal and its return.
+   * Reports newly added members to the node, because an addition can override their earlier removal
+   * from its peers. A changed address counts as an addition, because one snapshot may include both
+   * a member's removal and its return.
    */
   #noteEntries(logged: Peers): void {
     const before = this.#logged ?? logged

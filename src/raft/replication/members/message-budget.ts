@@ -14,7 +14,7 @@ export interface BlockBudget {
   readonly commandBytes: number
   /** Maximum size of a block with several commands. */
   readonly blockBytes: number
-  /** Maximum number of commands per block, so that their results fit into one message. */
+  /** Maximum number of commands per block, so that typical results fit into one message. */
   readonly blockCommands: number
 }
 
@@ -23,11 +23,11 @@ export interface BlockBudget {
  * the heartbeats behind it.
  */
 export const COMMAND_BYTES_MAX = 1024 * 1024 + 8 * 1024
-/** The overhead of a message in bytes, apart from the name of the group. */
+/** The bytes reserved for a message's overhead, apart from the name of the group. */
 export const FRAME_BYTES = 512
-/** The overhead of a message in encoded keys and values. */
+/** The number of encoded keys and values reserved for a message's overhead. */
 export const FRAME_VALUES = 64
-/** The overhead of each block in an append request. */
+/** The room reserved for the overhead of each block in an append request. */
 export const BLOCK_FRAME = { bytes: 32, values: 5 } as const
 /** The minimum room for data in a message. If the limits leave less, packets are sent in pieces. */
 const ROOM_BYTES_MIN = 256

@@ -16,8 +16,8 @@ export type Note =
    */
   | { readonly type: 'threw'; readonly indexes: readonly Index[]; readonly isReply: boolean }
   /**
-   * Requests bytes of the snapshot `id`. If that snapshot is gone, requests the start of one that
-   * includes the entry `index`.
+   * Requests bytes of the snapshot `id`. If the receiver does not have that snapshot, requests the
+   * start of one that includes the entry `index`.
    */
   | { readonly type: 'fetch'; readonly id: number; readonly index: Index; readonly offset: number }
   /** The snapshot that was asked for is being written. */

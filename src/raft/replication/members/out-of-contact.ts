@@ -1,4 +1,7 @@
-/** Detects that no majority of a group can answer, so that a close need not wait for it. */
+/**
+ * Detects that a replica is out of contact with its group, as when no majority can answer. A close
+ * then need not wait for the group.
+ */
 import { type Observable, catchError, combineLatest, filter, of } from 'rxjs'
 import type { Link, Links } from '../../../common/model/peer.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'

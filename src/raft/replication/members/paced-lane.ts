@@ -88,7 +88,7 @@ interface Burst {
   readonly atMs: number
   /** The bytes that the burst's receipts cover. */
   bytes: number
-  /** The bytes of the burst, plus the unacknowledged bytes that were sent before it. */
+  /** The bytes of the burst, plus the earlier bytes that still await a receipt. */
   loadBytes: number
   receipts: number
 }
@@ -117,8 +117,8 @@ export class PacedLane {
   /** How long a receipt takes without queueing delay. */
   #baseMs = 0
   /**
-   * Whether a probe is due. Data then waits until the link has drained and a probe has crossed it
-   * alone.
+   * Whether the lane is forcing a probe. Data then waits until the link has drained and a probe has
+   * crossed it alone.
    */
   #isProbing = false
   /** Half the window at the last probe. If the window falls below it, the link needs a new probe. */
@@ -126,9 +126,9 @@ export class PacedLane {
   /** Whether the latest probes agree with each other, and with the receipts since then. */
   #isSettled = false
   /**
-   * The send window: data is sent while fewer bytes than this are unacknowledged. Invariant: it is
-   * either `WINDOW.firstBytes`, or between `WINDOW.minBytes` and `windowBytesMax`, where the upper
-   * limit wins.
+   * The send window: data is sent while fewer bytes than this await a receipt. Invariant: it is
+   * either `WINDOW.firstBytes`, or between `WINDOW.minBytes` and `windowBytesMax`. If those two
+   * conflict, the maximum applies.
    */
   #windowBytes: number = WINDOW.firstBytes
   /** The largest window that the link has proved able to carry in the current period. */

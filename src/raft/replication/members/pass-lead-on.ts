@@ -28,8 +28,8 @@ export interface ClosingReplica {
 
 /**
  * Transfers the leadership whenever this replica leads. Each voter is tried only once, because
- * nodes that close together would otherwise pass it around forever, and a group accepts no commands
- * during a transfer.
+ * nodes that close together would otherwise pass it around forever, and commands wait during each
+ * transfer.
  */
 export function passLeadOn(replica: ClosingReplica): Subscription {
   const { raft, status, scheduler } = replica

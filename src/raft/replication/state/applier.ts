@@ -30,8 +30,8 @@ export type CommandOutcome<Command, Result> =
   /** The state machine threw. */
   | { readonly type: 'threw'; readonly error: unknown }
   /**
-   * The session had been evicted, so this entry had no effect. An earlier copy of the command may
-   * have been applied.
+   * This entry had no effect, because its session is unknown, usually after an eviction. An earlier
+   * copy of the command may have been applied.
    */
   | { readonly type: 'expired' }
   /** A duplicate of a command whose result the client has already received. */
@@ -43,7 +43,8 @@ export interface ApplyHandler<Command, Result> {
   /** A command has been applied to the state machine for the first time. */
   onNewCommand(header: CommandHeader, index: Index, outcome: CommandOutcome<Command, Result>): void
   /**
-   * Reports the outcome of a command entry. For a duplicate, it is the outcome of the first copy.
+   * Reports the outcome of a command entry. For a duplicate, it may be the outcome of the first
+   * copy.
    */
   onCommand(header: CommandHeader, outcome: CommandOutcome<Command, Result>): void
   /** Reports fields of the initial state that are missing after a snapshot or a version change. */
@@ -101,8 +102,8 @@ export class Applier<State, Command, Result> {
   #membership = membershipOf([])
   #state: State
   /**
-   * Whether no entry has touched the initial state yet, so that it can still be recreated for
-   * another version.
+   * Whether no entry or snapshot has touched the initial state yet, so that it can still be
+   * recreated for another version.
    */
   #isBlank = true
   #sessions = new Sessions()
@@ -221,7 +222,7 @@ export class Applier<State, Command, Result> {
   /**
    * Adopts a membership, and migrates the state if the version has risen.
    * @param index the index of the membership entry: 1 for the group's first entry, and 0 for a
-   *   marker that only sets the version of a snapshot
+   *   snapshot's membership, which only sets the version
    */
   #adopt(membership: Membership, index: Index): void {
     const [from, to] = [versionOf(this.#membership), versionOf(membership)]

@@ -67,7 +67,7 @@ export class Compaction {
 
   /**
    * Records that the log has grown.
-   * @param bytes the size of the new entries on the disk
+   * @param bytes the growth on the disk
    */
   onGrown(bytes: number): void {
     this.#logBytes += bytes

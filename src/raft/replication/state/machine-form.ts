@@ -7,8 +7,8 @@ import { isDate, isMap, isPromise, isSet } from '../../../common/base/built-ins.
 import { isObject } from '../../../common/base/fields.ts'
 
 /**
- * How many commands are checked. A reducer reveals itself at its first command that changes
- * anything.
+ * Maximum number of commands that are checked. A reducer reveals itself at its first command that
+ * changes anything.
  */
 const COMMANDS_MAX = 100
 /** The total number of values that a replica's checks may inspect, which takes about 50 ms. */

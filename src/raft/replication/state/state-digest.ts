@@ -7,8 +7,8 @@ import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../../common/ba
 import { DEPTH_MAX } from '../../../common/codec/limits.ts'
 
 /**
- * Maximum encoded size of a state that is compared. At this size, a digest takes 3 to 7 ms,
- * depending on the shape of the state.
+ * A state is not compared if a low estimate of its encoded size exceeds this limit. At this size, a
+ * digest takes 3 to 7 ms, depending on the shape of the state.
  */
 export const COMPARED_BYTES_MAX = 256 * 1024
 

@@ -45,7 +45,10 @@ export class StateRepair {
     this.#onRepaired = onRepaired
   }
 
-  /** Begins a repair, unless one is running or has just ended. Returns whether it has begun. */
+  /**
+   * Begins a repair, unless one is running or has just ended, or a snapshot is being received or
+   * loaded. Returns whether the repair has begun.
+   */
   start(majority: readonly Pid[]): boolean {
     const { raft, updater, snapshots, scheduler } = this.#replica
     const nowMs = scheduler.now()
@@ -119,7 +122,8 @@ export class StateRepair {
   #write(fetch: Fetch, { id, index, offset, size, bytes }: NoteOf<'chunk'>): void {
     const { raft, storage, updater, scheduler } = this.#replica
     if (offset !== (id === fetch.id ? fetch.offset : 0)) return
-    // Accept only a snapshot between this replica's applied index and its commit index.
+    // Accept only a snapshot that this replica could have taken itself: one between its applied
+    // index and its commit index.
     if (index < updater.appliedIndex || index > raft.commitIndex) return
     fetch.isWriting = true
     storage.writeSnapshot(offset, [bytes], (isWritten) => {

@@ -4,7 +4,10 @@ import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { type StateMachine, declaredVersion } from './state-machine.ts'
 
-/** How deep to look for missing fields. Deeper objects are more likely data than structure. */
+/**
+ * The maximum depth at which to look for missing fields. Deeper objects are more likely data than
+ * structure.
+ */
 const DEPTH_MAX = 3
 
 type Shaped<State> = Pick<StateMachine<State>, 'version' | 'initial' | 'migrate'>
