@@ -107,7 +107,10 @@ export class StoreClient extends KeyCalls implements Store {
     this.#subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#end().subscribe()))
   }
 
-  /** Returns a handle's `StoreAccess`, for backups, which bypass schemas and read page by page. */
+  /**
+   * Returns a handle's `StoreAccess`, for backups and the CLI, which bypass schemas and read page
+   * by page.
+   */
   static accessOf(store: StoreClient): StoreAccess {
     return store.#setup.access
   }

@@ -51,7 +51,7 @@ export class ChangeSource {
     return batch
   }
 
-  /** Emits once, as soon as there is something to read from revision `first` on. */
+  /** Emits once, as soon as there may be something to read from revision `first` on. */
   whenChanged(prefixes: readonly string[], first: Revision): Observable<void> {
     return new Observable((subscriber) => {
       const found = readChanges(this.#replica.state, prefixes, first, () => false)

@@ -7,8 +7,8 @@ import type { StoreState } from '../state/store-state.ts'
 
 /**
  * The fraction of the heap at which to warn. A replica holds two states while it loads the leader's
- * snapshot, and in `bench -- store-memory --loading` it runs out of memory from about a third. This
- * is less than half of that.
+ * snapshot. In `bench -- store-memory --loading`, it runs out of memory once the store takes about
+ * a third of the heap. The warning comes at less than half of that size.
  */
 const WARNING_SHARE = 0.15
 

@@ -26,7 +26,10 @@ interface Pin {
 export class Pins {
   readonly #pins = new Map<Revision, Pin>()
 
-  /** Pins the current revision for one listing. Returns false if the limit of pins is reached. */
+  /**
+   * Pins the current revision for one listing. Returns false if that would exceed the limit of
+   * pins.
+   */
   add({ revision, sorted }: StoreState, nowMs: number): boolean {
     const pin = this.#pins.get(revision)
     if (pin === undefined && this.#pins.size >= PINS_MAX) {

@@ -6,7 +6,10 @@ import { countValues } from '../state/stored-value.ts'
 const ITEM_BYTES = 48
 const ITEM_VALUES = 16
 
-/** The space left in a reply. The first record always fits, so that every reply makes progress. */
+/**
+ * The space left in a reply. A record always fits into an empty reply, so that every reply makes
+ * progress.
+ */
 export class ReplyRoom {
   #bytes: number
   #values: number

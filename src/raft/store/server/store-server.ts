@@ -63,7 +63,7 @@ export class StoreServer {
   }
 
   /**
-   * Returns how many clients watch through this replica. Each uses one poll for all its watches.
+   * Returns how many nodes watch through this replica, judging by their recent polls for changes.
    */
   countWatching(): number {
     const sinceMs = this.#scheduler.now() - CHANGES_MS - ANSWER_MS

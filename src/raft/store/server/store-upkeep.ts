@@ -94,11 +94,11 @@ export function storeUpkeep(
       count === 0 ? writeTime : merge(restoreLimits, writeTime)
     return ticks.pipe(exhaustMap(onTick))
   }
-  // Revoke a closing holder's lease once its link is down. Every replica does this, because the
-  // holder may have been the leader.
+  // Revoke a closing holder's lease once the link to it is lost or unresponsive. Every replica does
+  // this, because the holder may have been the leader.
   const revokeAfter = (pid: Mailbox['pid'], lease: LeaseId): Observable<unknown> => {
     const isGone = (): boolean => links.value.get(pid)?.state !== 'up'
-    // Give up if there is no link, because this replica then cannot detect when the node closes.
+    // Give up if the link is not up, because this replica then cannot detect when the node closes.
     if (isGone()) return EMPTY
     return links.pipe(
       filter(isGone),

@@ -5,7 +5,9 @@
  */
 
 const CHUNK_MAX = 512
-/** Size limit of one part of a snapshot. Encoding a part takes a few milliseconds. */
+/**
+ * Size limit of a snapshot part that has several entries. Encoding a part takes a few milliseconds.
+ */
 const PART_BYTES = 256 * 1024
 
 interface Chunk<Entry> {

@@ -1,5 +1,6 @@
 /**
- * The recent changes of a store, from which watches are served. From oldest to newest, a change is:
+ * The recent changes of a store. Each watcher is a position in this sequence. From oldest to
+ * newest, a change is:
  *
  * - dropped;
  * - retained: kept only on this replica, because one of its readers still needs the change;

@@ -44,7 +44,7 @@ export type StoreWrite =
       readonly type: 'put'
       readonly key: string
       readonly value?: unknown
-      /** The encoded value, which replaces `value` from store version 2 on. */
+      /** The encoded value. From store version 2 on, it can be sent instead of `value`. */
       readonly data?: Uint8Array
       /** The size of the encoded value. */
       readonly bytes: number
@@ -95,8 +95,8 @@ export type StoreCommand =
    */
   | { readonly type: 'grant'; readonly ttlMs: number; readonly endsWhenEmpty?: true | undefined }
   /**
-   * Renews a lease. A closing holder sets `leaving` to its pid, so that the members revoke the
-   * lease once that node has closed.
+   * Renews a lease. The closing holder of a lock sets `leaving` to its pid, so that the members
+   * revoke the lease once that node has closed.
    */
   | { readonly type: 'renew'; readonly lease: LeaseId; readonly leaving?: Pid | undefined }
   /**
@@ -138,12 +138,14 @@ export type RestoreCommand =
   | { readonly type: 'restore-commit'; readonly lease: LeaseId }
 
 /**
- * Maximum `floor` (starting revision) of a restore. It leaves 10^15 revisions that are safe
- * integers.
+ * Maximum `floor` (lowest revision) of a restore. It leaves 10^15 revisions that are safe integers.
  */
 export const FLOOR_MAX = 8e15
 
-/** The result of a transaction. With the outcome `full` or `no-lease`, nothing was changed. */
+/**
+ * The result of a transaction, a `delete-prefix` or a step of a restore. With the outcome `full` or
+ * `no-lease`, no key was changed.
+ */
 export interface TransactResult {
   readonly outcome: 'then' | 'else' | 'full' | 'no-lease'
   /** The store's revision after the command. */
@@ -156,7 +158,7 @@ export interface TransactResult {
 
 /**
  * The result of a command: a transaction's outcome, the id of a granted lease, the limit that a
- * refused lease exceeds, or whether a renewed lease exists.
+ * refused lease exceeds, whether a renewed lease exists, or null.
  */
 export type StoreResult =
   TransactResult | LeaseId | { readonly maxLeaseMs: number } | boolean | null

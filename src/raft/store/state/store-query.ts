@@ -31,7 +31,7 @@ export interface StoreAnswer {
   readonly rest?: string | undefined
 }
 
-/** A batch of changes for a watch. */
+/** A batch of changes to the keys under some prefixes. */
 export interface ChangeBatch {
   readonly records: readonly StoreRecord[]
   /** The revision to ask for next. */
@@ -62,8 +62,9 @@ export function readPage(
 }
 
 /**
- * Reads the changes under `prefixes` from revision `first` on. Returns undefined if some were
- * compacted. A command's changes are split across batches only if they alone exceed a batch.
+ * Reads the changes under `prefixes` from revision `first` on. Returns undefined if some may be
+ * missing from the history. A command's changes are split across batches only if they alone exceed
+ * a batch.
  */
 export function readChanges(
   { history, revision }: { readonly history: History; readonly revision: Revision },

@@ -1,4 +1,7 @@
-/** A record is one change to one key. A key's latest record also serves as its current entry. */
+/**
+ * A record is one change to one key. An existing key's latest record also serves as its current
+ * entry.
+ */
 import type { LeaseId, Revision, StoreChange, StoreEntry } from './store-command.ts'
 import { type StoredValue, decodeValue, encodeValue, storedBytes } from './stored-value.ts'
 import { hashNumber, hashSequence } from './digest.ts'
@@ -91,8 +94,8 @@ export function recordOf(plain: StoreEntry | StoreChange, begin: Revision = 0): 
 }
 
 /**
- * Records as saved and sent from store version 2 on: the keys, six numbers per key, and the
- * concatenated values.
+ * Records as sent in packed replies, and as saved from store version 2 on: the keys, six numbers
+ * per key, and the concatenated values.
  */
 export type PackedRecords = readonly [
   keys: readonly string[],

@@ -22,7 +22,7 @@ import type { SavedLeases } from './leases.ts'
 import type { RefusedRestore, StoreState } from './store-state.ts'
 import { inParts } from './entry-list.ts'
 
-/** Total size of the latest changes whose values a lean snapshot keeps. */
+/** Maximum total size of the latest changes whose values a lean snapshot keeps. */
 const LEAN_HISTORY_BYTES = 32 * 1024
 const FORGOTTEN_PER_PART = 2_000
 

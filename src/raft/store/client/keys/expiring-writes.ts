@@ -3,13 +3,14 @@
  * a lease that has no key after `EMPTY_LEASE_MS`, however long its `ttlMs` is.
  *
  * A lease's TTL starts only at the second clock entry after its grant (see `leases.ts`), which
- * leaves 500 ms of slack. Writes with the same `ttlMs` within 250 ms share a lease, so a busy
- * writer needs four leases per second instead of one per key. A write that outlasts the slack
- * renews its lease until it is answered, so that the key's TTL counts from the write.
+ * leaves 500 ms of slack. Writes with the same `ttlMs` in the same 250 ms window share a lease, so
+ * a busy writer needs four leases per second instead of one per key. A write that outlasts the
+ * slack renews its lease until it is answered, so that the key's TTL counts from the write.
  *
  * If a lease has expired during a stall, the write requests a new one before it is sent. If a lease
- * expires while the write is in flight, the write has no effect and is retried with a new lease. It
- * fails instead if a later write to one of its keys has begun, which the retry would undo.
+ * expires while the write is in flight, the write has no effect and is retried with a new lease, up
+ * to twice. It fails instead if a later write to one of its keys has begun, which the retry would
+ * undo.
  */
 import {
   AsyncSubject,
@@ -57,7 +58,7 @@ const KEPT = { resetOnError: false, resetOnComplete: false, resetOnRefCountZero:
 
 type Answer = { readonly result: StoreResult }
 
-/** The leases for one write attempt, keyed by `ttlMs`, and when the first was requested. */
+/** The leases for one write attempt, keyed by `ttlMs`. None was requested before `askedMs`. */
 interface Granted {
   readonly leases: ReadonlyMap<number, LeaseId>
   readonly askedMs: number
@@ -186,7 +187,8 @@ export class ExpiringWrites {
   }
 
   /**
-   * Obtains a write's leases, and requests new ones if they may have expired before it can be sent.
+   * Obtains a write's leases, and requests them once more if they may have expired before it can be
+   * sent.
    */
   #liveGrant(call: string, command: WriteCommand): Observable<Granted> {
     const isOver = ({ leases, askedMs }: Granted): boolean => {
@@ -248,7 +250,9 @@ export class ExpiringWrites {
       : this.#renew([...leases.values()])
   }
 
-  /** Renews leases and ignores failures, because the write's own result reports a lost lease. */
+  /**
+   * Renews leases and ignores failures, because only the write's own result matters to the caller.
+   */
   #renew(leases: readonly LeaseId[]): Observable<never> {
     const renewals = leases.map((lease) => this.#access.upkeep({ type: 'renew', lease }))
     return onErrorResumeNext(renewals).pipe(ignoreElements())

@@ -13,7 +13,7 @@ export const KEY_UPDATE_MS_MAX = 1_000
 interface Queue {
   /** The start callbacks of the queued updates. The first update is running, or about to run. */
   readonly starts: Set<() => void>
-  /** The total duration of the successful updates. */
+  /** The total duration of the successful updates, each capped at `KEY_UPDATE_MS_MAX`. */
   busyMs: number
 }
 

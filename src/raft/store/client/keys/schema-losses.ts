@@ -68,7 +68,10 @@ function partOf(value: unknown, key: unknown): unknown {
   return isThere ? (value as Record<string, unknown>)[key as string] : ABSENT
 }
 
-/** Compares deeply, but treats a Buffer and a Uint8Array with the same bytes as equal. */
+/**
+ * Compares two byte arrays by content, because a Buffer is stored as plain bytes. Compares other
+ * values deeply.
+ */
 function isSame(a: unknown, b: unknown): boolean {
   return isBytes(a) && isBytes(b) ? Buffer.compare(a, b) === 0 : isDeepStrictEqual(a, b)
 }

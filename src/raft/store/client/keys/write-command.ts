@@ -30,8 +30,8 @@ const IGNORED_MAX = 50
 /** Maximum total number of conditions and writes per transaction. */
 export const WRITES_MAX = 100
 /**
- * Up to this number of keys and values, a decoded command stays within the default
- * `maxMessageValues`.
+ * If the written values count at most this much towards `maxMessageValues`, their decoded command
+ * stays within the default limit.
  */
 const SURELY_SIMPLE = 64_000
 const A_REVISION = integerFrom({ min: 0 })
@@ -158,7 +158,8 @@ export function checkWriteOptions(
     if (known.includes(name) || fields[name] === undefined) continue
     // Allow `revision`, because a condition may be built by spreading an entry.
     if (name === 'revision' && known.includes('ifRevision')) continue
-    // Never suggest `ttlMs`, because harmless fields such as `atMs` resemble it.
+    // Do not treat a name as a misspelling of `ttlMs`, because harmless fields such as `atMs`
+    // resemble it.
     const missing = known.filter((one) => !(one in fields) && one !== 'ttlMs')
     const closest = name === 'id' ? undefined : closestName(name, missing)
     const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
@@ -180,7 +181,7 @@ export function updateTtlOf(setup: WriteSetup, options: unknown): number | undef
   return ttlMs as number | undefined
 }
 
-/** Returns an `onIgnored` callback that warns once per unknown option. */
+/** Returns an `onIgnored` callback that warns at most once per unknown option. */
 export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['onIgnored'] {
   // Do not warn about the fields of locks, entries and changes, which callers often pass along.
   const seen = new Set(['type', 'token', 'key', 'value', 'created', 'bytes'])
@@ -231,8 +232,8 @@ export function encodeWritten(
   }
   let encoded: ReturnType<typeof codec.encode>
   try {
-    // Wrap the value in three arrays, to check it at the depth that it has in a command. Each array
-    // adds one byte, which is cut off below.
+    // Wrap the value in three arrays, to check it at the depth that it has in a decoded command.
+    // Each array adds one byte, which is cut off below.
     encoded = codec.encode([[[value]]], 0)
   } catch (error) {
     const problem = messageOf(error)

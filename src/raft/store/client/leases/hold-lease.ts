@@ -37,11 +37,9 @@ export interface LeaseSetup {
   readonly thread?: Pick<ThreadShare, 'limitTurns'> | undefined
   readonly begin: Grant
   readonly onGranted: (lease: LeaseId) => void
-  /** Called if the lease is refused, or is lost or about to expire. */
+  /** Called if a grant or renewal fails, or if the lease is about to expire. */
   readonly onError: (error: unknown) => void
-  /**
-   * Called when the group has confirmed the release. With an error, the lease is left to expire.
-   */
+  /** Called when the release is complete. With an error, the lease is left to expire. */
   readonly onReleased: (error?: unknown) => void
 }
 

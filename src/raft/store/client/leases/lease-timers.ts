@@ -12,8 +12,8 @@ import { defaultScheduler } from '../../../../common/runtime/system.ts'
 import { scheduleAfter } from '../../../../common/ports/long-timer.ts'
 
 /**
- * How early a renewal may be sent to join a batch. This is 1% of a job's default `ttlMs`, and gives
- * at most 20 requests per second.
+ * How early a renewal may be sent to join a batch. This is 1% of a job's default `ttlMs`, and keeps
+ * renewals to about 20 requests per second.
  */
 const SLOT_MS = 50
 

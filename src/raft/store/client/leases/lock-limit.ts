@@ -31,7 +31,7 @@ export interface LockWait {
   readonly waitMs: number
   /** Emits the waiter's lease once it is in the lock's queue. Replays it to late subscribers. */
   readonly queued: Observable<LeaseId>
-  /** Completes when the group has confirmed the releases that this store handle has begun. */
+  /** Completes when each release that this store handle has begun is confirmed or given up. */
   readonly released: Observable<never>
 }
 

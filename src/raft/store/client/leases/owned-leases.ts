@@ -90,7 +90,7 @@ interface OwnedLease {
    * at most this number can be the subscriber.
    */
   readonly callOrder: number
-  /** Whether the lease has been granted, and so is in the lock's queue. Only set for locks. */
+  /** Whether the lease has its place in a lock's queue. `hasLock` is set once it holds the lock. */
   hasLease: boolean
   hasLock: boolean
   /** Whether the job has started and not yet settled. */
@@ -128,8 +128,8 @@ export interface OwnedLeasesSetup {
  * All leases, locks and jobs of one store handle. A close refuses new calls in stages:
  *
  * 1. `singleton`, as soon as the close begins;
- * 2. `withLock`, from the `late-jobs` stage on;
- * 3. `lease` and `lock`, from the `releases` stage on.
+ * 2. `withLock`, from the `late-jobs` stage on, or after half of the timeout;
+ * 3. `lease` and `lock`, once the releases have begun.
  */
 export class OwnedLeases {
   readonly #access: StoreAccess
@@ -158,7 +158,7 @@ export class OwnedLeases {
    * earlier.
    */
   #closesByItself = false
-  /** Whether any lease was held during the close. */
+  /** Whether any lease was held or requested during the close. */
   #hadLeases = false
   /** Whether the close has passed `LAST_CALL_SHARE`. */
   #isLastCall = false
@@ -249,8 +249,8 @@ export class OwnedLeases {
     this.#deadlines.unsubscribe()
     const services = servicesOf(this.#mailbox)
     for (const { kind, fail } of [...this.#subscribed]) {
-      // Delay a `withLock` error until the node's `close` has resolved, or an `await` of it could
-      // end the process first.
+      // If the node has closed, delay a `withLock` error until `close` has resolved. Otherwise an
+      // `await` of the `withLock` could end the process first.
       if (kind === 'withLock' && services !== undefined) services.afterReleases(() => fail(error))
       else fail(error)
     }
@@ -268,10 +268,10 @@ export class OwnedLeases {
   }
 
   /**
-   * Starts the close. A `withLock` that began after a draining handler may belong to that handler,
-   * so it runs until the handlers have ended. A `withLock` that begins during the close runs until
-   * the earlier jobs have ended too. Both are aborted after half of the timeout at the latest,
-   * which leaves them time to stop cleanly.
+   * Starts the close. A `withLock` that is newer than a draining handler may belong to that
+   * handler, so it runs until the handlers have ended. A `withLock` that begins during the close
+   * runs until the earlier jobs have ended too. Both are aborted after half of the timeout at the
+   * latest, which leaves them time to stop cleanly.
    */
   #onStopping(): void {
     this.#phase = 'stopping'

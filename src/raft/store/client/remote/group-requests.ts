@@ -46,11 +46,11 @@ import { messageOf } from '../../../../common/base/thrown-text.ts'
 import { type Warn, warnerOf } from '../shared/store-access.ts'
 import { unmarked } from '../../../../common/runtime/awaited-calls.ts'
 
-/** The pause after all members have been tried without an answer. */
+/** The pause before a retry, such as after all members have been tried without success. */
 export const PAUSE_MS = 200
 const PAGE_BYTES_MIN = 16 * 1024
 /**
- * A request's timeout, as a multiple of the delay after which the client also asks another member.
+ * An attempt's timeout, as a multiple of the delay after which the client also asks another member.
  */
 const LATE_FACTOR = 8
 const WARN_MS = 5_000
@@ -115,7 +115,7 @@ export class GroupRequests {
   readonly #members: MemberList
   /** Members that run an older release, as shown by a latest reply that was not packed. */
   readonly #older = new Set<Pid>()
-  /** Members that have served stale state after a crash. Each causes only one warning. */
+  /** Members that have served possibly stale state after a crash. Each causes only one warning. */
   readonly #rewound = new Set<Pid>()
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
@@ -174,8 +174,8 @@ export class GroupRequests {
   /**
    * Asks one member after another until one serves the request. A late reply is accepted too,
    * because on a slow link or disk every reply may be late.
-   * @param target a pid selects the member that has pinned a listing's revision. It gets two tries
-   *   before the request fails with `REVISION_COMPACTED`
+   * @param target a pid selects the member that has pinned a listing's revision. It gets up to two
+   *   tries before the request fails with `REVISION_COMPACTED`
    */
   ask(value: StoreRequest, target: Target | Pid): Observable<MemberReply> {
     const { scheduler } = this.#options
@@ -346,7 +346,8 @@ export class GroupRequests {
       packed.member
     const isCurrent = replicationState === 'current'
     const isServed = value.type in packed
-    // Do not trust a member without a leader, whose data folder may belong to a former group.
+    // Take the group's identity and version only from a member that has a leader. Another member's
+    // data folder may belong to a former group.
     const isInGroup = isServed && (isCurrent || replicationState === 'behind')
     if (isInGroup) this.#founding ??= founding
     if (isCurrent && founding !== undefined && founding !== (this.#founding ?? founding)) {

@@ -7,8 +7,8 @@ const LARGE_BYTES = 16 * 1024
 const FIRST_MS_PER_BYTE = 1 / 25
 const MARGIN = 1.5
 /**
- * The wait for the second member that a write tries. Two of five members may fail together, and a
- * lease renewal has only 2.8 s to get past both.
+ * The minimum wait for a write's next attempt after its first timeout. Two of five members may fail
+ * together, and a lease renewal has only 2.8 s to get past both.
  */
 const SECOND_ANSWER_MS = ANSWER_MS / 4
 

@@ -21,7 +21,8 @@ import type { Target } from './member-list.ts'
 const REQUESTS_MAX = 4
 const QUERIES_MAX = 1_000
 /**
- * Upper bounds for overhead: the values per request, the values per query, and the bytes per query.
+ * Upper bounds for how much a request and a query count towards `maxMessageValues`, and for a
+ * query's overhead in bytes.
  */
 const REQUEST_VALUES = 20
 const QUERY_VALUES = 13
@@ -41,7 +42,7 @@ interface Pending {
 
 type Batch = readonly Pending[]
 
-/** Batches the queries that have the same read mode and target member. */
+/** Batches the queries that have the same read mode and target. */
 export class QueryBatches {
   readonly #requests: GroupRequests
   readonly #mode: ReadMode

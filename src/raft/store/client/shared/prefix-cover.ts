@@ -1,6 +1,6 @@
 /**
- * Merges any number of prefixes into a cover: a few shorter prefixes that match all their keys, so
- * that one request serves them all.
+ * Merges any number of prefixes into a cover: a few, possibly shorter, prefixes that match all
+ * their keys, so that one request serves them all.
  */
 
 /** Returns whether every key with `prefix` also starts with one of the prefixes in `cover`. */

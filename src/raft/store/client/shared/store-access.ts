@@ -35,9 +35,15 @@ export interface StoreAccess {
   readonly version: number
   /** The group's leader, as far as it is known. */
   readonly leader: Pid | undefined
-  /** Whether a command may have reached the group yet. */
+  /**
+   * Whether the group has been reached: the local replica has finished starting, or a remote member
+   * has answered a write.
+   */
   readonly hasContact: boolean
-  /** Emits when no majority of the group seems reachable, or immediately if that is already so. */
+  /**
+   * Emits when the group seems out of reach, as when no majority is connected. Emits immediately if
+   * that is already so.
+   */
   readonly outOfContact: Observable<unknown>
   /** Errors with the reason when the access has ended. */
   readonly ended: Observable<never>
@@ -63,7 +69,7 @@ export interface StoreAccess {
   untilAnswered(): Observable<never>
   /** Stops the jobs of `whileLeader` on the store's replica, and completes when they have ended. */
   stopJobs(): Observable<never>
-  /** Transfers leadership if this node is the leader, and then completes. */
+  /** Tries to transfer leadership if the store's own replica is the leader, and then completes. */
   handOver(): Observable<unknown>
   /** Closes the access when subscribed to, and completes when it is closed. */
   close(): Observable<unknown>
@@ -71,7 +77,7 @@ export interface StoreAccess {
 
 const READ_AGAIN = 'read the current state again, or use watchAll, which does so automatically'
 
-/** Creates the error for a watcher that has fallen too far behind. */
+/** Creates the error for a watcher or listing whose revision is no longer available. */
 export function compactedError(first: Revision): ClusterError {
   const message = `the changes since revision ${first} are no longer available: ${READ_AGAIN}`
   return new ClusterError('REVISION_COMPACTED', message)

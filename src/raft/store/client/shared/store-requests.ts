@@ -3,8 +3,9 @@
  *
  *     { request: 'rx-cluster/store orders', value: { type: 'read', mode: 'local', queries: […] } }
  *
- * A request with `client` gets its reply packed into one binary, which `maxMessageValues` does not
- * limit. Older members ignore that field and older clients omit it, so both use the plain reply.
+ * A `propose`, `read` or `changes` request with `client` gets its reply packed into one binary,
+ * which `maxMessageValues` does not limit. Older members ignore that field and older clients omit
+ * it, so both use the plain reply.
  */
 import { isBytes } from '../../../../common/base/built-ins.ts'
 import { type Fields, isCount, isObject } from '../../../../common/base/fields.ts'
@@ -75,7 +76,10 @@ export type StoreRequest = {
       readonly prefixes?: readonly string[] | undefined
       readonly wait?: boolean | undefined
       readonly first: Revision
-      /** A member that has reached this revision answers at once, even without changes. */
+      /**
+       * Without `wait`, a member that has reached this revision answers at once, even without
+       * changes.
+       */
       readonly last?: Revision | undefined
     }
   | { readonly type: 'status' }

@@ -51,8 +51,8 @@ export function repeatOutcome(
 /** The calls that share one transaction. */
 export class UpdateBatch {
   /**
-   * The outcome of each call. Even an error is valid only if the transaction succeeds, because it
-   * may depend on a value that is not stored yet.
+   * The outcome of each call. If the transaction fails, even the errors are invalid, because they
+   * may depend on a value that was never stored.
    */
   readonly outcomes = new Map<UpdateCall, UpdateOutcome>()
   readonly #stored: StoreRecord
@@ -77,7 +77,7 @@ export class UpdateBatch {
   }
 
   /**
-   * Builds the transaction. Returns undefined if all calls failed, in which case each saw the
+   * Builds the transaction. Returns undefined if no call succeeded, in which case each saw the
    * stored value.
    */
   transaction(): Transaction | undefined {

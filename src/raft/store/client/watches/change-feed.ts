@@ -3,8 +3,8 @@
  *
  * Watchers at the same revision form a cohort. The live cohort waits for new changes. Watchers that
  * start further back catch up in separate cohorts, whose requests alternate with those of the live
- * cohort, and then join it. If a cohort's request fails, the cohort is bisected to isolate the
- * watchers that cause the failure.
+ * cohort, and then join it. If a request fails with an error that a single watcher can cause, the
+ * cohort is bisected to isolate the watchers at fault.
  */
 import { Observable, type Subscriber, type Subscription, asapScheduler } from 'rxjs'
 import { type StoreAccess, isErrorOfPart, repairedError } from '../shared/store-access.ts'

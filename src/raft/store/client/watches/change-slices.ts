@@ -22,8 +22,8 @@ const SLICE = 1_000
 export type Sliced<T> = T & { readonly continues?: true }
 
 /**
- * Returns an observer that splits large batches, and yields to the event loop between slices. Small
- * batches pass immediately, unless slices are still queued.
+ * Returns an observer that splits the changes of large commands, and yields to the event loop
+ * between slices. Small batches pass immediately, unless slices are still queued.
  * @param owner receives the errors; unsubscribing it stops the work
  */
 export function slicing(
