@@ -24,7 +24,7 @@ export function libraryModule(path: string): URL | undefined {
 
 /** Returns a `require` function that resolves relative to `file`. */
 export function requireFrom(file: string): NodeJS.Require {
-  // Look `createRequire` up dynamically. Wherever webpack sees the name, it substitutes a loader
+  // Look `createRequire` up dynamically, because webpack would replace a direct call with a loader
   // that cannot find the module.
   return Reflect.get(Module, 'createRequire')(file)
 }

@@ -5,8 +5,8 @@ import { toJson } from '../common/codec/json-message.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 
 /**
- * Matches the tags that encode non-JSON values. A real object whose only key is such a tag is
- * wrapped in `$object`, to avoid ambiguity.
+ * Matches tags such as `$date`, which encode non-JSON values. A real object whose only key is such
+ * a tag is wrapped in `$object`, to avoid ambiguity.
  */
 const TAG = /^\$(bigint|bytes|date|undefined|number|object|map|set)$/
 
@@ -42,7 +42,10 @@ export function isSame(a: unknown, b: unknown): boolean {
   return a === b || keyOf(a) === keyOf(b)
 }
 
-/** Converts a value to JSON, using the tags of `toJson` plus `$map` and `$set`. Never throws. */
+/**
+ * Converts a value to JSON, using the tags of `toJson` and a few more, such as `$map` and `$set`.
+ * Never throws.
+ */
 export function jsonOf(value: unknown): unknown {
   try {
     return JSON.parse(write(value, false, (one) => `${classOf(one)} that cannot be shown`, []))

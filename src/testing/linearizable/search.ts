@@ -105,7 +105,8 @@ export class Search<State, Input, Output> {
   }
 
   /**
-   * Appends an operation to the order. Returns false if that is impossible or was already tried.
+   * Appends an operation to the order. Returns false if that is impossible or was already tried, or
+   * if the operation is unanswered and changes nothing.
    */
   #tryOperation(operation: number): boolean {
     const { input, output, end } = this.#operations[operation] as Operation<Input, Output>
@@ -214,8 +215,8 @@ export class Search<State, Input, Output> {
   }
 
   /**
-   * Returns a key for the bit set of ordered operations. Skips the leading words, which are usually
-   * all ones.
+   * Returns a key for the bit set of ordered operations. Skips the leading words that are all ones,
+   * of which there are usually many.
    */
   #doneText(): string {
     const done = this.#done

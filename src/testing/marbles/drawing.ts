@@ -27,7 +27,10 @@ const ADVICE = 'space the input events further apart, or use a smaller tick'
 /** Minimum number of idle frames that are written as a time (`20ms`) instead of dashes. */
 export const LONG_IDLE_FRAMES = 20
 
-/** The error for an invalid drawing (`INVALID_ARGUMENT`). The caller adds the file and line. */
+/**
+ * The error for an invalid drawing (`INVALID_ARGUMENT`). For a drawing in a marble file, the caller
+ * adds the file and line.
+ */
 export class DrawingError extends ClusterError {
   constructor(problem: string) {
     super('INVALID_ARGUMENT', problem)

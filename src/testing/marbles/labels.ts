@@ -11,10 +11,10 @@ const LETTER_ORDER = 'pqrstuvwxyzabcdefghijklmnoPQRSTUVWXYZABCDEFGHIJKLMNO'
 export interface Labels {
   /**
    * Returns the letter of a value. A new value gets an unused letter.
-   * @param preferred the letter to use if it is unused
+   * @param preferred the letter to give a new value, if that letter is unused
    */
   of(value: unknown, preferred?: string): string
-  /** The newly assigned letters, in order of first use. */
+  /** The letters that `of` has assigned, in order of first use. Excludes the input's letters. */
   readonly assigned: readonly MarbleDefinition[]
 }
 
@@ -104,8 +104,8 @@ function canonicalText(notation: MarbleNotation): string {
 }
 
 /**
- * Returns the texts that a definition matches: with the `msgId` that its letter implies, and as
- * written.
+ * Returns the canonical texts that a definition matches. An envelope matches both as written, and
+ * with the `msgId` that its letter implies.
  */
 function textsFor(letter: string, value: MarbleNotation): readonly string[] {
   return value.kind === 'literal'

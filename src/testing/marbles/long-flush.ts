@@ -40,7 +40,7 @@ export class LongFlush {
     // Just flush if another `testNodes` call is already monitoring this flush.
     if (Object.hasOwn(actions, 'shift')) return flush()
     const startMs = (this.#actionMs = runtime.nowMs())
-    // Intercept `shift`, since `flush` has no hook. It dequeues every action that way, even one
+    // Intercept `shift`, since `flush` has no hook. Every action is dequeued by `shift`, even one
     // that reschedules itself.
     const shift = (): unknown => {
       const action = Array.prototype.shift.call(actions)

@@ -90,7 +90,10 @@ export function tickMsOf({ options: { tick } }: MarbleCall): number {
   throw marbleProblem(`"tick=${tick}" is not a duration: write tick=10ms or tick=1s`)
 }
 
-/** Creates the error for an invalid marble test. The runner adds the file and line. */
+/**
+ * Creates the error for an invalid marble test. The code that parses or runs the test adds the file
+ * and line.
+ */
 export function marbleProblem(problem: string): ClusterError {
   return new ClusterError('INVALID_ARGUMENT', problem)
 }
@@ -108,6 +111,7 @@ export class MarbleTestError extends ClusterError {
 nameErrors(MarbleTestError, 'MarbleTestError')
 
 /**
- * The tests whose expected output is being rewritten. That output must not limit how long they run.
+ * The tests whose expected output is being rewritten. A mismatch with that output must not stop
+ * their run early.
  */
 export const REWRITTEN: WeakSet<MarbleTest> = new WeakSet()

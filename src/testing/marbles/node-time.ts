@@ -13,8 +13,8 @@ const CLOSE_MS = 20_000
 const ASAP_BATCHES_MAX = 100
 
 /**
- * The scheduler actions that run the nodes' timers, called wake-ups. All other actions are the
- * test's.
+ * The scheduler actions that run the nodes' timers and microtasks, called wake-ups. All other
+ * actions are the test's.
  */
 const WAKE_UPS = new WeakSet<object>()
 
@@ -31,8 +31,8 @@ export class NodeTime {
   readonly #microtasks: (() => void)[] = []
   readonly #wakeUps = new Map<number, Subscription>()
   /**
-   * The times of the wake-ups that were cancelled because they fall more than `idleMs` after the
-   * test's last action.
+   * The times of the wake-ups that were cancelled because the test would by then have been idle for
+   * more than `idleMs`.
    */
   readonly #suspended = new Set<number>()
   #busyMs: number
@@ -83,7 +83,10 @@ export class NodeTime {
     this.#longFlush.watch(flush, WAKE_UPS)
   }
 
-  /** Reschedules the suspended wake-ups, because a test may continue after a `flush`. */
+  /**
+   * Restarts the `idleMs` period and reschedules the suspended wake-ups, because a test may
+   * continue after a `flush`.
+   */
   resume(): void {
     this.#busyMs = this.nowMs
     const times = [...this.#suspended]

@@ -186,7 +186,8 @@ function hasEnded({ notifications }: Pick<NotificationLog, 'notifications'>): bo
 }
 
 /**
- * Returns lanes that show the subscriptions to each input lane that the expected output also lists.
+ * Returns lanes that show the subscriptions to input lanes. Includes only the input lanes that the
+ * expected output also lists.
  */
 function subscriptionLanes(
   test: MarbleTest,

@@ -155,8 +155,8 @@ function limitReplicas(nodes: readonly ClusterNode[], time: NodeTime, limitMs: n
 }
 
 /**
- * Wraps the scheduler's `flush` and `schedule`. Calls `onEnd` after the current `run`, or after the
- * next `flush` if no `run` is in progress.
+ * Hooks into the scheduler's `flush` and `schedule`. Calls `onEnd` at the end of `run`, or after a
+ * `flush` outside `run`.
  */
 function aroundFlush(
   scheduler: TestScheduler,
@@ -189,7 +189,7 @@ function aroundFlush(
     if (isHooked) return true
     isHooked = true
     const former = Object.getOwnPropertyDescriptor(scheduler, 'runMode') as PropertyDescriptor
-    // Intercept `runMode`, since `run` has no hook. It resets this field at its end, while RxJS
+    // Intercept `runMode`, since `run` has no hook. At its end, `run` resets this field while RxJS
     // still uses virtual time.
     Object.defineProperty(scheduler, 'runMode', {
       configurable: true,

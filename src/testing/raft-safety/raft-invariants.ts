@@ -2,8 +2,8 @@
  * The invariants that must hold after every step of a Raft group (thesis, figure 3.2), and those of
  * durability.
  *
- * A replica's own state is not trusted. A model of each disk tracks its writes, and is compared
- * with what the replica reads after a restart.
+ * The checks do not trust a replica's view of its disk. A model of each disk tracks the writes, and
+ * is compared with what the replica reads after a restart.
  */
 import type { LogWrite, SavedSnapshot } from '../../raft/consensus/log/saved-state.ts'
 import type { Raft, RaftEffect, RaftEvent } from '../../raft/consensus/raft/raft-state.ts'
@@ -30,7 +30,7 @@ interface DiskModel {
 export class RaftInvariants {
   /** The term of every committed entry, by index. */
   readonly committed: Term[] = [0]
-  /** Number of reads that were served. */
+  /** Number of reads that became ready to run. */
   served = 0
   /** When the leader of each term was elected. */
   readonly elections: { readonly term: Term; readonly atMs: number }[] = []
@@ -42,13 +42,13 @@ export class RaftInvariants {
   readonly #disks = new Map<Pid, DiskModel>()
   /**
    * The state of each disk before it lost data. It still counts towards a quorum: its
-   * acknowledgements may arrive late, and a recovering replica votes for no log that lacks the
-   * data.
+   * acknowledgements may arrive late, and a recovering replica does not vote for a candidate that
+   * lacks the data.
    */
   readonly #lost = new Map<Pid, DiskModel>()
   /**
-   * The preceding term and the bytes of each block (a batch of commands), keyed by term and first
-   * index. All logs must agree.
+   * The preceding term and the bytes of each block (a batch of log entries), keyed by term and
+   * first index. All logs must agree.
    */
   readonly #blocks = new Map<string, string>()
   /**
@@ -201,7 +201,8 @@ export class RaftInvariants {
   }
 
   /**
-   * Checks that a restored snapshot contains only committed entries, and advances the commit index.
+   * Checks that a restored snapshot contains only committed entries, and that it advances the
+   * commit index.
    */
   #checkRestore(raft: Raft, disk: DiskModel, { last }: SavedSnapshot, isRestart: boolean): void {
     const { pid } = raft
@@ -331,7 +332,10 @@ export class RaftInvariants {
       this.#fail(`node ${pid} has the voters ${found}, but its log says ${expected}`)
   }
 
-  /** Checks state machine safety: each index commits only one entry, which a quorum has on disk. */
+  /**
+   * Checks state machine safety: only one entry is committed at each index, and a quorum has it on
+   * disk.
+   */
   #checkCommit(raft: Raft, to: Index, membership: Membership): void {
     const { pid, log } = raft
     const from = this.#commitIndex.get(raft) ?? log.base.index
@@ -430,8 +434,8 @@ function textOf({ voters, outgoing }: Voters): string {
 }
 
 /**
- * Returns the membership whose quorum the leader used to commit, ignoring any that it appended in
- * the same step.
+ * Returns the membership whose quorum the leader used to commit, ignoring a change of voters that
+ * it appended in the same step.
  */
 function membershipBefore({ log }: Raft, effects: readonly RaftEffect[]): Membership {
   const written = effects.flatMap((effect) => (effect.type === 'write' ? effect.write.blocks : []))

@@ -13,7 +13,7 @@ import { observation } from '../../raft/replication/replica-observer.ts'
 import { keyOf, textOf, withUndefined } from '../values.ts'
 
 const A_WORLD = withMethods('the world provided by simulate or explore', 'check', 'inject')
-/** Matches the faults after which a disk has lost durable data. */
+/** Matches the faults that wipe a disk, or replace it with an older copy. */
 const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
 const OUTCOME_LENGTH_MAX = 200
 
@@ -103,7 +103,7 @@ class GroupChecks {
    */
   readonly #outcomes = new Map<number, string>()
   readonly #commands = new Map<string, number>()
-  /** The applied index of each replica. */
+  /** The index of the last command or snapshot that each replica has applied. */
   readonly #appliedIndex = new Map<Pid, Index>()
 
   readonly #disks = new Set<number>()
@@ -116,8 +116,8 @@ class GroupChecks {
   }
 
   /**
-   * Returns whether a replica belongs to this group: it has no membership yet, or it knows a disk
-   * of this group.
+   * Returns whether a replica belongs to this group. It does if it has no membership yet, or if its
+   * own disk or a member's disk was seen in this group.
    */
   includes(raft: Raft): boolean {
     return (

@@ -27,8 +27,8 @@ export function isFlow(event: NodeTraceEvent): boolean {
 }
 
 /**
- * Returns whether an envelope is the first in its direction of a new association, the state that
- * two nodes share for streams, topics and presence.
+ * Returns whether an envelope is its sender's first in a new association. An association is the
+ * state that two nodes share for streams, topics and presence.
  */
 export function beginsAssociation({ msg }: SentEvent | ReceivedEvent): boolean {
   return Array.isArray(msg) && msg[2] === 0
@@ -66,7 +66,7 @@ export class PacketReader {
 }
 
 /**
- * Compares the recorded and replayed sends to one peer.
+ * Compares the recorded and replayed packets sent to one peer.
  * @returns the envelopes whose content differs
  */
 export function compareFlow(
@@ -82,8 +82,7 @@ export function compareFlow(
 }
 
 /**
- * Returns reasons why stream, service, topic or presence traffic may differ even with the correct
- * protocol.
+ * Returns the likely reasons why stream, service, topic or presence traffic differs in a replay.
  */
 export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEvent[]): string[] {
   const traffic = 'streams, services, topics or presence'
@@ -141,7 +140,8 @@ function itemsIn(events: readonly SentEvent[], recording: Recording, keys: Messa
 
 /**
  * Returns the sequence within which a message is compared. Replies are grouped by the id that the
- * recorded caller chose, and other messages by their type and names.
+ * recorded caller chose, and other messages by their type and string fields, such as a service's
+ * name.
  */
 function laneOf({ fields }: Message): string {
   const [type, id] = fields

@@ -1,4 +1,4 @@
-/** The transport of a replayed node, which connects only while the recorded link is up. */
+/** The transport of a replayed node, which connects and disconnects at the recorded times. */
 import type {
   Binding,
   ConnectionHandler,

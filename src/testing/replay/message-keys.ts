@@ -32,7 +32,7 @@ export class MessageKeys {
   }
 
   /**
-   * Returns a message's keys. A failed stream has no key and shows up as a missing completion,
+   * Returns a message's keys. A stream's failure has no key and shows up as a missing completion,
    * since its error code may only mean that the node has closed.
    */
   of(message: Message): string[] {
@@ -59,8 +59,8 @@ export class MessageKeys {
   }
 
   /**
-   * Returns the key of a value in a fetch reply, without the fields that depend on timing: the
-   * clock and queue in the reply's header, and an entry's age.
+   * Returns the key of a value in a fetch reply. Omits the fields that depend on timing: the clock
+   * and `queuedSince` in the reply's first value, and the age of this node's own entries.
    */
   #ofFetched(cell: Bytes): string {
     const fetched = tryDecode(this.#codec, cell, false)

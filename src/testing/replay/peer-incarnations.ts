@@ -18,8 +18,8 @@ export interface PeerIncarnation {
  * Returns when each incarnation of each peer starts.
  *
  * A later incarnation starts when the link goes down after the previous incarnation's last message.
- * If the link stays up, it starts just before its own first message. A peer that sent nothing gets
- * a synthetic incarnation.
+ * If the link does not go down, the incarnation starts just before its own first message. A peer
+ * that sent nothing gets a synthetic incarnation.
  */
 export function peerIncarnationsOf(recording: Recording): readonly PeerIncarnation[] {
   const { peers, events } = recording
@@ -53,7 +53,7 @@ export function peerIncarnationsOf(recording: Recording): readonly PeerIncarnati
   return [...synthetic, ...incarnations].toSorted((a, b) => a.afterIndex - b.afterIndex)
 }
 
-/** Returns every peer that the node ever had, with each of its endpoints, oldest first. */
+/** Returns every peer in the recording, with each of its endpoints, oldest first. */
 export function allPeersIn({ peers, events }: Recording): readonly Peer[] {
   return [...peers, ...events.flatMap((event) => (event.type === 'peers' ? event.peers : []))]
 }

@@ -49,7 +49,8 @@ export class RecordedEpochs {
   }
 
   /**
-   * Calls `deliver` to pass an envelope to the replayed node, and records whether it was discarded.
+   * Calls `deliver` to pass an envelope to the replayed node. Records the envelope if that node
+   * discards it although the recorded node did not.
    */
   receive(event: ReceivedEvent, peer: FlowPeer | undefined, deliver: () => void): void {
     const { from } = event

@@ -1,15 +1,15 @@
 /**
  * Keeps a replayed node from holding a returning peer's calls longer than the recorded node did.
  *
- * When a lost peer returns, a node holds its calls until the peers have confirmed the current
- * version of the node's announcements. The recorded confirmations may never reach that version,
- * because another release may have counted versions differently, or not asked at all. So after the
- * first return, a peer with no outstanding confirmation in the recording is treated as confirmed in
- * the replay.
+ * When a lost or silent peer returns, a node holds that peer's calls until the peers have confirmed
+ * the current version of the node's announcements. The recorded confirmations may never reach that
+ * version, because the recorded node may have run another release, which counted versions
+ * differently or did not ask at all. So after the first return, a peer with no outstanding
+ * confirmation in the recording is treated as confirmed in the replay.
  *
- * The node also fetches retained messages first. A replay does not reproduce silence, so it may
- * fetch at a different time and miss the recorded answer. A held call is therefore released when
- * its recorded reply is sent.
+ * The calls also wait until the node has fetched retained messages. A replay does not reproduce
+ * silence, so the node may fetch at a different time and miss the recorded answer. A held call is
+ * therefore released when its recorded reply is sent.
  */
 import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from '../../node/recording/recording.ts'
@@ -20,7 +20,7 @@ import type { Flow } from '../../services/flow/flow.ts'
 import type { EarlyRule } from '../../services/flow/streams/serving/call-gate.ts'
 import { PacketReader, beginsAssociation } from './flow-content.ts'
 
-/** Tracks the recorded packets, and ends any wait that the recorded node did not have. */
+/** Tracks the recorded packets, to release a returning peer's calls as the recorded node did. */
 export class RecordedReturns {
   readonly #packets: PacketReader
   /** The version that each peer has yet to confirm in the recording. */
@@ -37,7 +37,10 @@ export class RecordedReturns {
     this.#packets = new PacketReader(recording)
   }
 
-  /** Handles a recorded send. @returns whether a held call may start now */
+  /**
+   * Handles a recorded send.
+   * @returns whether a held call may start now
+   */
   sent(event: SentEvent, flow: Flow | undefined): boolean {
     let isReleased = false
     if (beginsAssociation(event)) this.#owed.delete(event.to)
@@ -50,7 +53,10 @@ export class RecordedReturns {
     return isReleased
   }
 
-  /** Call this before a packet is delivered. @returns a function to call after the delivery */
+  /**
+   * Call this before a recorded envelope is delivered.
+   * @returns a function to call after the delivery
+   */
   received(event: ReceivedEvent, { mesh, directory }: Flow): () => void {
     // Read the version before the delivery, because a newer version that this packet causes cannot
     // be confirmed yet.

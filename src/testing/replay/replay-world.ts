@@ -94,7 +94,7 @@ export class ReplayWorld {
     const process = this.#process
     const environment = {
       ...environmentOf(process),
-      // Disable back-off, so that the node always has a connection pending in `GatedTransport`.
+      // Disable back-off, so that the node reconnects as soon as `GatedTransport` allows it.
       random: presetRandom(incarnation, countingRandom()),
     }
     const node = process.runAs(() =>
@@ -159,7 +159,10 @@ export class ReplayWorld {
     this.#clock.advanceTo(untilMs)
   }
 
-  /** Applies a recorded event if it is an input. The protocol must reproduce the other events. */
+  /**
+   * Applies a recorded event if it is an input. The protocol must reproduce the other events, so
+   * sends are only tracked.
+   */
   apply(event: NodeTraceEvent): void {
     if (event.type === 'link') {
       if (event.state === 'up' || event.state === 'idle') this.#transport.allow(event.peer)
@@ -240,7 +243,7 @@ export class ReplayWorld {
   }
 }
 
-/** Maps every endpoint that a peer ever had to that peer's pid. */
+/** Maps every peer endpoint in the recording to that peer's pid. */
 function endpointsIn(recording: Recording): ReadonlyMap<string, Pid> {
   return new Map(allPeersIn(recording).map(({ pid, endpoint }) => [endpoint, pid]))
 }

@@ -19,7 +19,10 @@ const NOBODY = Number.MAX_SAFE_INTEGER
  */
 const EARLY_MS = 10
 
-/** The sends of one run so far, under keys that match between the recording and the replay. */
+/**
+ * The sends of one run, under keys that match between the recording and the replay. Excludes
+ * stream, service, topic and presence traffic.
+ */
 class Sends {
   readonly byKey = new Map<string, SentEvent>()
   readonly #keys = new Map<string, string>()
@@ -102,8 +105,9 @@ export class ReplyIds {
       if (send(replayed.msgId) && recorded.atMs - replayed.atMs >= EARLY_MS) this.#late++
       return
     }
-    // A request that contains a time or a random number has no identical counterpart, but may still
-    // have its recorded id. Use that id, unless it belongs to the counterpart of another send.
+    // A request that contains a time or a random number may have no identical counterpart, but
+    // still have its recorded id. Use that id, unless it belongs to the counterpart of another
+    // send.
     const other = this.#replayed.keyOf(event)
     const isOfOther = other !== undefined && this.#all.byKey.has(other)
     this.#unmatched.set(key, other !== undefined)

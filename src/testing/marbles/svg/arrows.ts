@@ -1,4 +1,6 @@
-/** Draws messages as arrows, from a node's outbox to other nodes' inboxes or to a dead letter. */
+/**
+ * Draws messages as arrows, from the sender's outbox to the receivers' inboxes or to a dead letter.
+ */
 import { MARBLE_RADIUS } from './lane.ts'
 import { element, px } from './text.ts'
 
@@ -23,7 +25,10 @@ export interface Message {
 const MESSAGES_MAX = 12
 const GAP = 3
 const HEAD = { length: 8, halfWidth: 4 }
-/** The sideways bends to try, in pixels. The first curve that avoids all other marbles is drawn. */
+/**
+ * The sideways bends that an arrow tries in order to avoid other marbles, in pixels. Earlier ones
+ * are preferred.
+ */
 const BENDS = [0, 14, -14, 28, -28, 42, -42, 60, -60, 80, -80, 100, -100]
 /**
  * Fallback curves drop steeply, and then level off at a knee. `KNEES` are its positions as

@@ -25,7 +25,10 @@ export interface LaneRow {
   readonly leaders: readonly LeaderSpan[]
   /** The faults, if it is the network lane. */
   readonly faults?: readonly FaultSpan[]
-  /** The frame from which the lane is subscribed to. `activeTo` is the last such frame. */
+  /**
+   * The first frame of the lane's active time, which is drawn as a solid line or a bar. `activeTo`
+   * is the last frame.
+   */
   readonly activeFrom: number
   readonly activeTo: number
   /** Whether it is still active at the end of the drawing. */
@@ -62,7 +65,7 @@ const SUBSCRIPTION_HEIGHT = 8
 
 /** A lane's SVG in two layers. The arrows of messages are drawn between them. */
 export interface RenderedLane {
-  /** The background layer: the name, the line, and the outlines of groups. */
+  /** The background layer, with the lane's name, line and bars, and the outlines of groups. */
   readonly back: string
   readonly marks: string
 }

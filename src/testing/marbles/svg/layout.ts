@@ -97,7 +97,8 @@ function activeWindowOf(
 }
 
 /**
- * Returns whether a test shows a cluster: it has a network lane, or all lane names end in a pid.
+ * Returns whether a test shows a cluster: it has a network lane, or every lane name has a pid, as
+ * in `inbox2`.
  */
 function isClusterTest(lanes: readonly MarbleLane[]): boolean {
   const names = lanes.map(({ name }) => name)

@@ -15,7 +15,10 @@ export interface FaultSpan {
    * never ends.
    */
   readonly toFrame: number
-  /** The action that ends the fault, such as `heal`. */
+  /**
+   * The label of the action that ends the fault, such as `heal`. An action that ends several faults
+   * is shown only on the first.
+   */
   readonly ending?: string
   /** The affected nodes; empty if all are affected. */
   readonly pids: readonly number[]
@@ -44,7 +47,8 @@ interface FaultText {
 export const NETWORK_LANE = 'network'
 
 /**
- * The type of a fault that targets one future envelope. It is drawn at the frame of its injection.
+ * The type of a fault that targets one future envelope or call. It is drawn at the frame of its
+ * injection.
  */
 const ONE_ENVELOPE = 'one envelope'
 const SHAPE_TYPES = ['drop', 'duplicate', 'reorder', 'delay', 'bandwidth']
@@ -142,7 +146,8 @@ function momentarySpan({ text, frame }: FaultText): FaultSpan {
 
 function pidsOf({ type, args }: FaultText): readonly number[] {
   const [nodes = ''] = args.split(' ')
-  // A role such as `leader` gives NaN, so no lane is shaded. Its node is known only at run time.
+  // A role such as `sender[accept]` gives NaN, so no lane is shaded. The role's node is known only
+  // at run time.
   return NODE_FAULTS.has(type) ? nodes.split(/[->,]/).map(Number) : []
 }
 
@@ -150,8 +155,8 @@ function parseFaultText(frame: number, text: string): FaultText {
   const [type = '', ...args] = text.split(' ')
   if (/ (?:next|\d+(?:st|nd|rd|th)) /.test(text))
     return { frame, text, type: ONE_ENVELOPE, args: '' }
-  // Draw a fault with `after` like a delay, without shading, because its process is down only
-  // briefly.
+  // Draw a fault such as `crash 2 for 5ms after 10% of accept` like a delay, without shading,
+  // because the process is usually down only briefly.
   if (args.includes('after')) return { frame, text, type: 'delay', args: text }
   if (text === 'isolate none') return { frame, text, type: text, args: '' }
   if (type === 'crash' || type === 'resume') return { frame, text, type, args: args[0] ?? '' }
@@ -197,12 +202,15 @@ function pairOf({ args }: FaultText): string {
   return args.includes('>') ? args : args.split('-').toSorted().join('-')
 }
 
-/** Returns the link that a network condition applies to, such as `1>2` in `drop 30% 1>2`. */
+/** Returns the path that a network condition applies to, such as `1>2` in `drop 30% 1>2`. */
 function pathOf({ args }: FaultText): string {
   return args.split(' ').slice(1).join(' ')
 }
 
-/** Returns the space that faults need on the time axis, so that a band is as wide as its label. */
+/**
+ * Returns the space that faults need on the time axis, so that their bands have room for their
+ * labels.
+ */
 export function faultExtents(spans: readonly FaultSpan[]): readonly Extent[] {
   const frames = [...new Set(spans.flatMap(({ fromFrame, toFrame }) => [fromFrame, toFrame]))]
   const inOrder = frames.toSorted((a, b) => a - b)

@@ -20,7 +20,7 @@ const MARGIN = 24
 const WIDTH_MIN = 720
 /** The width of a page on GitHub. A wider picture would be scaled down, including its text. */
 const WIDTH_MAX = 880
-/** The distance from the last frame to the tip of a lane's arrow. */
+/** Minimum distance from the last frame to the tip of a lane's arrow. */
 const TIP_WIDTH = 44
 /** Maximum number of attempts to narrow a picture until it fits. */
 const ATTEMPTS_MAX = 10
@@ -121,7 +121,10 @@ function lineWidth(text: string, size: number, face: FontFace): number {
   return width > WIDTH_MAX ? 0 : width
 }
 
-/** Capitalizes a title, unless it starts with a marble's letter, an option or a function name. */
+/**
+ * Capitalizes a title, unless its first word looks like a marble's letter or code, such as `b`,
+ * `bufSize` or `close()`.
+ */
 function capitalized(title: string): string {
   return /^(?:a|[a-z]{2,})(?![a-zA-Z.(-])/.test(title)
     ? title.slice(0, 1).toUpperCase() + title.slice(1)

@@ -4,12 +4,12 @@ import { escapeLines, escapeText } from '../../../common/base/escape-text.ts'
 /** The font of a text; `code` is monospaced. */
 export type FontFace = 'title' | 'prose' | 'code'
 
-/** The width of a monospaced character in ems, which is the same in all common fonts. */
+/** The width of a monospaced character in ems, which is about the same in all common fonts. */
 const CODE_EM = 0.602
 /** Scale factors for `PROSE_WIDTHS`, because a reader's font may be wider than Helvetica. */
 const SAFETY_FACTORS = { title: 1.36, prose: 1.17 }
 const WIDE_EM = 1.05
-/** Helvetica's characters, keyed by their width in thousandths of an em. */
+/** Characters, keyed by their approximate width in Helvetica, in thousandths of an em. */
 const PROSE_WIDTHS: Readonly<Record<number, string>> = {
   200: "'",
   225: 'ijl',

@@ -41,7 +41,7 @@ const COLOR_ORDER = 'abcdpqrsefghitujklmnovwxyz'
 
 /**
  * Returns the color of a letter or its role, which is the same in every picture. A capital gets a
- * pale version of its lowercase letter's color, because both stand for the same message.
+ * pale version of its lowercase letter's color, because both usually stand for the same message.
  */
 export function colorOf(letter: string, role: MarbleRole = 'value'): MarbleColor {
   if (isNode(role)) return colorsAt(nodeIndex(Number(role.slice('node '.length))))
@@ -72,7 +72,7 @@ function colorsAt(index: number): MarbleColor & { readonly pale: string } {
   return { face, pale, rim }
 }
 
-/** The colors of everything except marbles and faults. */
+/** The colors of a light or a dark picture, such as those of its background, text and lines. */
 export interface Scheme {
   readonly panel: string
   readonly frame: string
@@ -148,8 +148,8 @@ const FIXED =
 export const STYLE = `${FIXED}${rules(LIGHT)}@media(prefers-color-scheme:dark){${rules(DARK)}}`
 
 /**
- * Returns the style sheet with only the rules for `classes`. Unused rules would be a fifth of the
- * file.
+ * Returns the style sheet for a picture that uses `classes`. Omits the rules of other classes,
+ * which would be a fifth of the file.
  */
 export function styleFor(classes: readonly string[]): string {
   const used = new Set(classes)

@@ -185,7 +185,10 @@ function interpolate(
   return to === from ? left : left + ((right - left) * (frame - from)) / (to - from)
 }
 
-/** Chooses the labelled ticks: first the ends of breaks, then round times where there is room. */
+/**
+ * Chooses the ticks to label, where there is room: first 0 and the ends of breaks, then round
+ * times.
+ */
 function ticksFor(
   frames: readonly number[],
   breaks: readonly TimeBreak[],
