@@ -48,7 +48,9 @@ export class ReplicationStateTracker {
   readonly #openedMs: number
   /** The index of the state at the last clean shutdown, or otherwise the index of the snapshot. */
   readonly #savedIndex: Index
-  /** After a crash, the highest index that the previous run may have applied; otherwise 0. */
+  /**
+   * The highest index that the previous run may have applied; 0 if it closed with a valid state.
+   */
   readonly #reachedIndex: Index
   /** The highest commit index that the latest leader has sent. */
   #leaderCommit: Index = 0

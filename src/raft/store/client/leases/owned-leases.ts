@@ -158,7 +158,7 @@ export class OwnedLeases {
    * earlier.
    */
   #closesByItself = false
-  /** Whether any lease was held or requested during the close. */
+  /** Whether any lease was unreleased when the close began, or when the releases began. */
   #hadLeases = false
   /** Whether the close has passed `LAST_CALL_SHARE`. */
   #isLastCall = false

@@ -214,7 +214,10 @@ function cutKeyError(key: string): ClusterError {
   return new ClusterError('NOT_DELIVERED', message, { cause })
 }
 
-/** Unpacks the answer to a `get` without copying the value, which is decoded immediately. */
+/**
+ * Unpacks the answer to a `get` without copying the value, because callers keep it only until their
+ * call ends.
+ */
 function pageOfGet(answered: Answered): Page {
   const answer = answered[0].packed?.read?.[answered[1]]
   if (!answer) return pageOf(answered)
