@@ -1,5 +1,5 @@
 /** The secret files that `keygen` and `init` write. */
-import { mkdir, rm, stat, writeFile } from 'node:fs/promises'
+import { mkdir, open, rm, stat } from 'node:fs/promises'
 import { CommandError } from './errors.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { formatKey } from '../common/keys/key-text.ts'
@@ -22,7 +22,7 @@ export function keyFileOf(directory: string, pid: Pid): string {
 /** Writes a secret that only its owner can read. Never overwrites a file. */
 export async function writeSecret(path: string, secret: string): Promise<void> {
   try {
-    await writeFile(path, `${secret}\n`, { flag: 'wx', mode: SECRET_MODE })
+    await createFile(path, `${secret}\n`, SECRET_MODE)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') {
       const reason = (error as Error).message
@@ -38,7 +38,7 @@ export async function writeSecret(path: string, secret: string): Promise<void> {
 /** Keeps the secrets in a directory out of Git, unless it has a `.gitignore` already. */
 export async function ignoreSecrets(directory: string): Promise<void> {
   const path = join(directory, '.gitignore')
-  await writeFile(path, GITIGNORE, { flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
+  await createFile(path, GITIGNORE).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') console.error(`Warning: cannot write ${path}: ${error.message}`)
   })
 }
@@ -69,4 +69,18 @@ export async function createKeyFiles(
     throw error
   }
   await ignoreSecrets(directory)
+}
+
+/**
+ * Creates a file, and fails with `EEXIST` if there is one. If the write fails, as on a full disk,
+ * it removes the new file, which would otherwise block the next attempt.
+ */
+async function createFile(path: string, text: string, mode?: number): Promise<void> {
+  const file = await open(path, 'wx', mode)
+  try {
+    await file.writeFile(text).finally(() => file.close())
+  } catch (error) {
+    await rm(path, { force: true })
+    throw error
+  }
 }
