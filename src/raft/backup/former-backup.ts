@@ -29,7 +29,7 @@ export interface ReplaceOptions {
   readonly warn?: ((problem: string) => void) | undefined
 }
 
-/** Emits a warning from code that runs without a node. */
+/** Emits a warning without going through a node. */
 export function warnOfFiles(problem: string): void {
   systemEnvironment.warn?.(problem)
 }

@@ -77,7 +77,7 @@ export class LogWriter {
   #lastSegment: number
   /**
    * While this is set, the next record starts a new segment. It is called once that record is
-   * durable.
+   * durable, or the writer is blocked or has failed.
    */
   #onMoved: (() => void) | undefined
   #number: number

@@ -29,7 +29,7 @@ export interface FolderContent {
   blocks(): AsyncGenerator<EntryBlock>
 }
 
-/** Verifies every checksum of a folder. @throws ClusterError `STORAGE_…` */
+/** Verifies the files that a start would read. @throws ClusterError `STORAGE_…` */
 export async function readFolder(path: string): Promise<FolderContent> {
   const files = nodeFiles(path, { isReadOnly: true })
   const fail = (error: FilesError): never => {

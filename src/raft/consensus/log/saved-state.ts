@@ -37,7 +37,7 @@ export interface SavedState {
   readonly log: RaftLog
   /** The commit index that an earlier run has saved. */
   readonly commitIndex?: Index | undefined
-  /** Whether the last run shut down cleanly, with its state machine at `commitIndex`. */
+  /** Whether the last run closed its storage, and marked `commitIndex` as valid for local reads. */
   readonly wasClosed?: boolean
   /** See `Raft.isDisputed`. */
   readonly isDisputed?: boolean

@@ -20,9 +20,9 @@ const SLOW_SYNC_MS = 250
 /** The number of consecutive slow syncs that indicates a lasting problem. */
 export const SLOW_SYNCS = 3
 /**
- * A write can count as a stall only if it takes more than this many times as long as the previous
- * one. On a steady disk, even a write that waits for an earlier sync and starts a new file needs
- * fewer syncs.
+ * `noteSync` treats a write as a stall only if it takes more than this many times as long as the
+ * previous one. On a steady disk, even a write that waits for an earlier sync and starts a new file
+ * needs fewer syncs.
  */
 const STALL_FACTOR = 8
 

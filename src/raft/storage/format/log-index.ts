@@ -45,7 +45,7 @@ export class LogIndex {
     if (!isNear) regions.push({ first, place })
   }
 
-  /** Forgets all regions, because a snapshot has replaced all entries. */
+  /** Forgets all regions, as when a snapshot has replaced all entries. */
   clear(): void {
     this.#regions.length = 0
     this.truncations++
