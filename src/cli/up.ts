@@ -118,7 +118,7 @@ async function up(
   })
   // No need to unsubscribe: this completes when the node closes.
   if (options.dashboard ?? payloads) serveDashboard(node, { payloads }).subscribe()
-  // Start the server first, so that there is nothing else to stop if its port is taken.
+  // Start the server next, so that only the node has to be closed if its port is taken.
   const server = options.metrics && (await serveMetrics(node, options.metrics))
   const format = json === true ? JSON_LINES : COLORED
   const deadLetters = printEvents(node, format)

@@ -54,7 +54,7 @@ export class PatternCaller {
    */
   readonly #waiting = new Map<Reply, Context>()
   readonly #meters: PatternMeters
-  /** The unhandled patterns that have their own meter. */
+  /** The patterns that got their own meter while no service handled them. */
   readonly #unserved = new Set<string>()
   /** The still unhandled patterns whose dropped events have already caused a warning. */
   readonly #dropped = new Set<string>()

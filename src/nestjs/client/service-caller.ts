@@ -83,8 +83,8 @@ export class ServiceCaller {
   #usedFlow: Flow | undefined
   #synced: Promise<void> | undefined
   /**
-   * The number of fan-out events that await `#synced`. Once it is 0, events skip the `await`, so
-   * that a later request cannot overtake them.
+   * The number of fan-out events that await `#synced`. Once it is back at 0, events skip the
+   * `await`, so that a later request cannot overtake them.
    */
   #unsynced = 0
 
