@@ -55,7 +55,10 @@ import { TraceChecks } from './checks/trace-checks.ts'
 
 /** How often to check that each node's envelope counters add up, in virtual milliseconds. */
 const AUDIT_INTERVAL_MS = 5_000
-/** How long to wait for the nodes to close at the end of a run. They always close sooner. */
+/**
+ * How long to wait for the nodes to close at the end of a run. With the default `closeTimeoutMs`,
+ * they close sooner.
+ */
 const CLOSE_TIMEOUT_MS = 20_000
 
 /**

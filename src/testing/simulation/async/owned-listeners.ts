@@ -26,8 +26,8 @@ export function ownListeners(
     for (const remove of removals) remove()
   })
   /**
-   * While a listener of the test or of a fake is running, the owner (usually a process) that
-   * emitted the event.
+   * While a `Subject` listener of the test or of a fake is running, the owner (usually a process)
+   * that emitted the value.
    */
   let host: Owner | undefined
   const adder = (): SimProcess | undefined => {

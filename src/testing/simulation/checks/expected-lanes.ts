@@ -27,7 +27,7 @@ interface LaneQuery {
   readonly channel?: string | undefined
 }
 
-/** Extracts the value to compare from a trace event, for each kind of lane (diagram row). */
+/** For each kind of lane (diagram row), returns the value to compare with the marbles. */
 const LANE_VALUES = {
   inbox: ({ msg }: { readonly msg: unknown }): unknown => msg,
   output: ({ value }: { readonly value: unknown }): unknown => value,

@@ -161,8 +161,8 @@ export class SimDisk {
   }
 
   /**
-   * Flips one durable bit within `possible`. By default, it spares the bytes that each file's last
-   * sync wrote.
+   * Flips one durable bit within `possible`. By default, it hits only bytes that a later sync of
+   * the same file has followed.
    */
   flip(possible: readonly DiskRange[] = this.#sealedRanges()): void {
     const ranges = possible.map((range) => {

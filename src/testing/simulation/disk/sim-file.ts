@@ -200,8 +200,8 @@ export class SimFile {
   }
 
   /**
-   * Returns the durable byte ranges, excluding all-zero sectors and the bytes of the last sync and
-   * of later writes. A log can distinguish corruption in these ranges from a torn final write.
+   * Returns byte ranges that are durable and were followed by a later sync, without all-zero
+   * sectors. A log can distinguish corruption in these ranges from a torn final write.
    */
   sealedRanges(): readonly ByteRange[] {
     const latest = unionOf(this.#lastSynced, this.#written)

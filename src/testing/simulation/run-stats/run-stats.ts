@@ -60,7 +60,7 @@ export class RunStats implements HandlerObserver {
   readonly #flows = new Set<Flow>()
   readonly #nodes = new Map<Pid, ClusterNode>()
   #usedPresence = false
-  /** The keys of the hints that are definite, and so are shown even for an aborted run. */
+  /** The keys of the hints that no later event can clear, so they hold even for an aborted run. */
   readonly #certain = new Set<string>()
   readonly #bugs = new WeakSet<Error>()
   /**
@@ -87,7 +87,7 @@ export class RunStats implements HandlerObserver {
     if (this.#note(mistake)) this.#hidden.push(mistake)
   }
 
-  /** Records a hint that is shown even if the run fails, because it may explain the failure. */
+  /** Records a hint that holds even if the run fails, and may explain the failure. */
   hint(name: string, problem: string, remedy: string, key: string = name): void {
     this.#certain.add(key)
     this.suspicions.raise(key, () => ({ name, problem, remedy }))
