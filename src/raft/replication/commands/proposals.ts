@@ -82,7 +82,7 @@ export class Proposals {
   #queued = new Set<PendingCommand>()
   /** The upkeep commands among `#queued`, which bypass the window. */
   #upkeep = new Set<PendingCommand>()
-  /** Whether a leader is known, so that proposals can be sent. */
+  /** Whether proposals can be sent. On a replica, that needs a known leader. */
   #isOpen = false
   /** The results of commands up to this number may have been missed. */
   #missed = 0

@@ -223,7 +223,7 @@ export class RelayedCommands {
   }
 
   /**
-   * Forgets a block. A retried copy of it may wait for the same commands, so remove only the
+   * Forgets a block. A retried copy of it takes over the wait for its commands, so remove only the
    * entries that still point to this block.
    */
   #remove(block: RelayedBlock): void {

@@ -183,8 +183,8 @@ export class ReplicaCondition {
   }
 
   /**
-   * Warns of a malformed state machine. One process warning is enough, because all replicas of a
-   * group run the same code.
+   * Warns of a malformed state machine. One warning per process is enough, because all replicas of
+   * a group run the same code.
    */
   onWrongForm(text: string): void {
     const { mailbox, group } = this.#source

@@ -17,8 +17,8 @@ const STALL_MS = 5_000
 export const SLOW_LINK_MS = 60_000
 const STALL_TICKS = STALL_MS / TICK_MS
 /**
- * How long a sync delay from a blocked event loop stays in the report. Monitoring shows other event
- * loop delays for equally long, as the problem `blocked`.
+ * How long a sync delay from a blocked event loop stays in the report. The dashboard shows other
+ * event loop delays for equally long, as the problem `blocked`.
  */
 const BLOCKED_MEMORY_MS = 10_000
 const MEASURE_TICKS = 4
@@ -71,7 +71,10 @@ export class ReplicaProblems {
     this.#setup = setup
   }
 
-  /** The members whose state differs from this replica's. A removed replica is no longer listed. */
+  /**
+   * The members whose state differs, or seems to differ, from this replica's. Removed replicas are
+   * not listed.
+   */
   get differsFrom(): readonly Pid[] {
     const { differs, seemsToDiffer } = this.#setup
     const members = replicasOf(this.#replica.raft.log.membership)

@@ -46,7 +46,10 @@ function pidsText(pids: readonly Pid[]): string {
 export class ReplicationStateTracker {
   readonly #replica: RunningReplica
   readonly #openedMs: number
-  /** The index of the state at the last clean shutdown, or otherwise the index of the snapshot. */
+  /**
+   * The commit index of the previous run, if it closed with a valid state; otherwise the index of
+   * the snapshot.
+   */
   readonly #savedIndex: Index
   /**
    * The highest index that the previous run may have applied; 0 if it closed with a valid state.
@@ -57,8 +60,8 @@ export class ReplicationStateTracker {
   /** The commit index at each of the last ticks, oldest first. */
   readonly #commits: Index[] = []
   /**
-   * The commit index of the first leader that this replica has heard from. The replica is
-   * `starting` until it has applied this index.
+   * The group's commit index when this replica first saw a commit in a leader's own term. The
+   * replica is `starting` until it has applied this index.
    */
   #startIndex: Index = Infinity
   #ledMs = -Infinity

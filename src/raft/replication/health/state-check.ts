@@ -13,7 +13,10 @@ import { replicasOf } from '../../consensus/raft/membership.ts'
 import { voteResult } from '../../consensus/raft/quorum.ts'
 
 const CHECK_MS = 2_000
-/** Maximum fraction of the time that is spent on hashing. A slow hash is computed less often. */
+/**
+ * Maximum fraction of the leader's time that is spent on hashing. A slow hash is computed less
+ * often.
+ */
 const TIME_SHARE = 0.02
 const ROUNDS_MAX = 8
 /**

@@ -157,8 +157,8 @@ export class GroupLink {
   }
 
   /**
-   * Sends a note, if the peer belongs to this group and its release is known to understand the
-   * note. Returns whether it was sent.
+   * Sends a note, if the peer is known to understand it and has no folder from a different group.
+   * Returns whether it was sent.
    */
   note(to: Pid, note: Note): boolean {
     const limits = this.#peers.get(to)

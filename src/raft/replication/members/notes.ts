@@ -1,4 +1,7 @@
-/** Notes: messages between replicas that are not part of Raft. A lost note only causes a delay. */
+/**
+ * Notes: messages between replicas that are not part of Raft. A lost note usually only causes a
+ * delay.
+ */
 import { isBytes } from '../../../common/base/built-ins.ts'
 import { isCount, isObject } from '../../../common/base/fields.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'

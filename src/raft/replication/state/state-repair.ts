@@ -105,8 +105,8 @@ export class StateRepair {
       if (updater.appliedIndex < asked.index || scheduler.now() < this.#unableUntilMs) return
       link.note(to, { type: 'wait' })
       compaction.take((outcome) => {
-        // Stop answering for a while, so that the requester times out and tries the next donor. The
-        // failure is already reported as an event here.
+        // Stop answering for a while, so that the requester times out and tries the next donor. A
+        // failed write is already reported as an event here.
         if (outcome instanceof ClusterError) this.#unableUntilMs = scheduler.now() + 2 * SILENCE_MS
       })
       return

@@ -12,7 +12,10 @@ import { SnapshotDecoder } from '../../consensus/log/snapshot-bytes.ts'
 import type { Storage } from '../../consensus/log/storage.ts'
 import { type EntryBlock, type Index, lastIndexOf } from '../../consensus/raft/raft-log.ts'
 
-/** Maximum bytes of entries per batch. Applying them takes about a millisecond. */
+/**
+ * Maximum bytes of entries per batch, unless one block is larger. They take about a millisecond to
+ * apply.
+ */
 const APPLY_BYTES_MAX = 128 * 1024
 /**
  * The size of a read from the disk. It is large because a read verifies whole records, so smaller
