@@ -555,7 +555,11 @@ export class SimWorld implements World {
     for (const pid of this.pids) this.cluster.resume(pid)
     this.runUntil(() => this.cluster.closed, CLOSE_TIMEOUT_MS)
     this.cluster.audit()
-    for (const [pid, instance] of instances) this.cluster.checkAccounted(pid, instance)
+    for (const [pid, instance] of instances) {
+      // Skip a node whose own `closeTimeoutMs` has not passed, since envelopes may still be queued.
+      const mayBeClosing = instance.config.closeTimeoutMs > CLOSE_TIMEOUT_MS
+      if (instance.phase === 'closed' || !mayBeClosing) this.cluster.checkAccounted(pid, instance)
+    }
     // Run due timers, because RxJS rethrows the errors of subscribers in a timer.
     this.run(0)
     const replacements = new Replacements()
