@@ -49,8 +49,8 @@ export interface UpkeepSetup extends Pick<Mailbox, 'links'> {
 }
 
 /**
- * Runs a replica's background writes. A failed write causes a warning, and does not stop the
- * others.
+ * Runs a replica's background writes. A failed write causes at most a warning, and does not stop
+ * the others.
  */
 export function storeUpkeep(
   replica: StoreReplica,

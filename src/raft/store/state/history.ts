@@ -44,8 +44,8 @@ export class ForgottenChange extends StoreRecord {
 }
 
 /**
- * Changes in revision order. Gaps can occur only in the older part that is retained for local
- * readers.
+ * Changes in revision order. Gaps can occur only in the older part that is retained for this
+ * replica's readers.
  */
 export class History {
   /** The sum of the hashes of the replicated changes. */

@@ -143,8 +143,8 @@ export type RestoreCommand =
 export const FLOOR_MAX = 8e15
 
 /**
- * The result of a transaction, a `delete-prefix` or a step of a restore. With the outcome `full` or
- * `no-lease`, no key was changed.
+ * The result of `transact`, `delete-prefix`, `restore-keys` or `restore-commit`. With the outcome
+ * `full` or `no-lease`, no key was changed.
  */
 export interface TransactResult {
   readonly outcome: 'then' | 'else' | 'full' | 'no-lease'
@@ -164,9 +164,9 @@ export type StoreResult =
   TransactResult | LeaseId | { readonly maxLeaseMs: number } | boolean | null
 
 /**
- * Returns the keys that a transaction may write, so that writes to one key stay in order. Grants
- * and plain renewals get `undefined`, which lets them overtake queued commands. Other commands get
- * an empty list, and keep their place in the queue.
+ * Returns the keys that a transaction may write, so that it is held back until earlier writes to
+ * those keys are answered. Grants and plain renewals get `undefined`, which lets them overtake held
+ * commands. Other commands get an empty list, and wait behind held commands.
  */
 export function keysOf(command: StoreCommand): readonly string[] | undefined {
   if (command.type === 'transact') {

@@ -36,7 +36,7 @@ export interface ChangeBatch {
   readonly records: readonly StoreRecord[]
   /** The revision to ask for next. */
   readonly next: Revision
-  /** Whether the batch ends in the middle of one command's changes. */
+  /** Whether the batch may end in the middle of one command's changes. */
   readonly isPartial?: boolean | undefined
 }
 

@@ -53,7 +53,9 @@ export type SavedPart =
 
 type PackedType = 'packed-entries' | 'packed-changes' | 'packed-restore'
 
-/** Returns the parts of a snapshot. Getters defer each part's conversion until it is written. */
+/**
+ * Returns the parts of a snapshot. Getters defer the conversion of values until a part is written.
+ */
 export function saveStore(
   state: StoreState,
   version: number,

@@ -79,7 +79,7 @@ export class ExpiringWrites {
   /** The grants requested since `#sinceMs`, keyed by `ttlMs`. Each is proposed only once. */
   readonly #grants = new Map<number, Observable<Answer>>()
   #sinceMs = -Infinity
-  /** Completes when the latest grant is answered, and is then reset to `EMPTY`. */
+  /** Completes when the wait for the latest grant ends, and is then reset to `EMPTY`. */
   #untilGranted: Observable<never> = EMPTY
   /** Maps each key to its latest write, if that write has a `ttlMs` and is still unanswered. */
   readonly #latest = new Map<string, WriteCommand>()

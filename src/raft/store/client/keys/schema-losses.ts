@@ -1,5 +1,5 @@
 /**
- * Detects when `update` writes back a value from which the schema has dropped or changed a part.
+ * Detects when an update writes back a value from which the schema has dropped or changed a part.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { isBytes, isMap, isPlainObject } from '../../../../common/base/built-ins.ts'

@@ -86,8 +86,8 @@ interface OwnedLease {
   /** Completes once the lease is released, or left to expire. */
   readonly released: Subject<never>
   /**
-   * The sequence number of the latest handler or job at the time of subscription. Only a call with
-   * at most this number can be the subscriber.
+   * The sequence number of the latest handler, job or `update` callback at the time of
+   * subscription. Only a call with at most this number can be the subscriber.
    */
   readonly callOrder: number
   /** Whether the lease has its place in a lock's queue. `hasLock` is set once it holds the lock. */
@@ -96,7 +96,7 @@ interface OwnedLease {
   /** Whether the job has started and not yet settled. */
   isRunning: boolean
   /**
-   * Set once the close has aborted the job, cancelled the wait for the lock, or refused the call.
+   * Set once the close has interrupted the call, as by aborting its job or its wait for the lock.
    */
   interruption?: { readonly error: ClusterError; isOverdue: boolean }
   /** Ends the tracing span of the wait, if there is one. */
@@ -153,10 +153,7 @@ export class OwnedLeases {
   /** The timers of a close. */
   readonly #deadlines = new Subscription()
   #phase: 'open' | 'stopping' | 'jobs-ended' | 'released' = 'open'
-  /**
-   * Whether the store is closing while its node stays open. Subscribers then get their error
-   * earlier.
-   */
+  /** Whether the store's own `close` was called. Subscribers then get their error earlier. */
   #closesByItself = false
   /** Whether any lease was unreleased when the close began, or when the releases began. */
   #hadLeases = false
@@ -257,7 +254,7 @@ export class OwnedLeases {
   }
 
   /**
-   * Called when the store closes while its node stays open. Aborts all jobs, even those that a
+   * Called by the store's own `close`, but not by its node's. Aborts all jobs, even those that a
    * draining handler may have started.
    */
   closeByItself(): void {

@@ -133,8 +133,8 @@ export class GroupRequests {
    */
   #pageBytes = PAGE_BYTES_MAX / 4
   /**
-   * Set from a failed attempt until a request is served again. Holds the timer of the warning, and
-   * the peers already probed.
+   * The current outage, which starts at a failed attempt. A served request ends it. Holds the timer
+   * of the warning, and the peers that need no further probe.
    */
   #outage:
     | { readonly sinceMs: number; readonly warning: Subscription; readonly probed: Set<Pid> }

@@ -113,7 +113,7 @@ export class QueryBatches {
 
   /**
    * Sends a batch, and emits what remains to be sent: the queries whose answers did not fit, or
-   * both halves of a batch that failed.
+   * both halves of the batch after an error that a single query can cause.
    */
   #send(batch: Batch): Observable<Batch> {
     if (batch.length === 0) return EMPTY

@@ -215,8 +215,8 @@ function cutKeyError(key: string): ClusterError {
 }
 
 /**
- * Unpacks the answer to a `get` without copying the value, because callers keep it only until their
- * call ends.
+ * Unpacks the answer to a `get` without copying the value, because callers keep it only while calls
+ * are pending.
  */
 function pageOfGet(answered: Answered): Page {
   const answer = answered[0].packed?.read?.[answered[1]]
