@@ -25,8 +25,8 @@ export interface TracedEnvelope {
 }
 
 /**
- * Maps each send, arrival and envelope fault to its envelope. The library's control messages, such
- * as handshakes, are omitted.
+ * Maps each send, arrival and envelope fault to its envelope. The flow channel's control messages,
+ * such as handshakes, are omitted.
  * @param trace the whole run, needed for the earlier parts of a packet and the names of calls
  */
 export function envelopesOf(

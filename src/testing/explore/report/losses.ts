@@ -22,8 +22,8 @@ const MEANS_MAX = 5
 /** An envelope that had not arrived by the time of the violation. */
 export interface Loss {
   /**
-   * Whether the envelope may still be in flight: it was sent recently, and no fault has affected
-   * it.
+   * Whether the envelope may still be in flight: it was sent recently to a running node, and no
+   * fault has affected its path since.
    */
   readonly isInFlight: boolean
   /** Set if the envelope became a dead letter. */
@@ -61,10 +61,7 @@ export function lossesIn(
 ): ReadonlyMap<TraceEvent, Loss> {
   /** Each key has a queue, because the retries of a request share one `msgId`. */
   const queues = new Map<string, Queue>()
-  /**
-   * The nodes that each fault so far affects, skipping `HARMLESS` faults. An empty list means all
-   * nodes.
-   */
+  /** The nodes that each network or process fault so far affects. An empty list means all nodes. */
   const faults: (readonly Pid[])[] = []
   const down = new Set<Pid>()
   const isUndisturbed = ({ sent, faults: before, wasReceiverDown, reason }: Pending): boolean =>

@@ -196,8 +196,8 @@ type PlainStep = Pick<Extract<Step, { readonly text: unknown }>, 'kind' | 'text'
 }
 
 /**
- * Converts an event without an envelope. Starts, crashes and pauses get no step, because their
- * faults are drawn.
+ * Converts an event without an envelope. Starts, crashes and pauses get no step: only the faults
+ * that cause them are drawn.
  */
 function plainStepOf(event: TraceEvent, abbreviations: Abbreviations): PlainStep | undefined {
   switch (event.type) {

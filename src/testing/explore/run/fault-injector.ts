@@ -27,7 +27,7 @@ export class FaultInjector implements Search {
   readonly #smallDisks = new Set<Pid>()
   /** Processes that were restarted after their exit. */
   readonly #restarted = new Set<Pid>()
-  /** Processes that stay down for the rest of the run. */
+  /** Processes that must not be restarted for the rest of the run. */
   readonly #gone = new Set<Pid>()
   #isFaulty = false
   #isHealed = false
@@ -115,8 +115,8 @@ export class FaultInjector implements Search {
       if (this.#skewed.has(pid)) this.inject({ type: 'skew', pid, rate: 1, offsetMs: 0 })
     }
     for (const pid of this.#gone) this.inject({ type: 'crash', pid })
-    // Cut nodes off only if `maxDown` allows it. That limit includes restarted nodes that are still
-    // recovering, since recovery may need every node.
+    // Cut nodes off only if `maxDown` would let each of them crash. That limit includes restarted
+    // nodes that are still recovering, since recovery may need every node.
     if (
       isCutOff &&
       down.length > 0 &&

@@ -108,8 +108,8 @@ export function hasTargetedFaults({
 }
 
 /**
- * Returns the minimum number of nodes that shrinking must keep. An async scenario keeps more by
- * default: its processes have roles, so even a correct service may fail without one.
+ * Returns the minimum number of nodes that shrinking must keep. An async scenario defaults to its
+ * smallest `peers`: its processes have roles, so even a correct service may fail without one.
  */
 export function minPeersOf(scenario: Scenario): number {
   // With `staysDown`, a smaller cluster might have no majority left.

@@ -26,8 +26,8 @@ export interface SeedCounts {
   readonly situations: ReadonlyMap<string, number>
   readonly checks: ReadonlyMap<string, number>
   /**
-   * For each envelope or call fault that the scenario's own code injects, the number of seeds in
-   * which it found a match.
+   * For each of the scenario's own envelope or call faults that must find a match, the number of
+   * seeds in which it did.
    */
   readonly faults: ReadonlyMap<string, number>
   /** The counters of all runs, summed. */
@@ -102,8 +102,7 @@ export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<
 }
 
 /**
- * Checks that each envelope or call fault that the scenario injects itself has found a match.
- * Called if no seed fails.
+ * Checks that each fault in `SeedCounts.faults` has found a match. Called if no seed fails.
  * @throws ClusterError `FAULT_INVALID` for a fault that matched no envelope or call in any seed
  */
 export function checkFaultsMet({ faults, situations }: SeedCounts): void {

@@ -194,8 +194,8 @@ export function* earlierRounds(plan: Plan, trace: readonly TraceEvent[]): Iterab
 }
 
 /**
- * Number of a process's earliest timer firings that `earlierRounds` tries as the one preceding an
- * event.
+ * Number of a process's first timer firings after the previous event that `earlierRounds` tries as
+ * the one preceding an event.
  */
 const FIRST_ROUNDS = 3
 

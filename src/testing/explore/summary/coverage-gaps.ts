@@ -171,8 +171,8 @@ function* missingWork(
 }
 
 /**
- * Returns whether a handler's replies are counted. Those of NestJS handlers are not, so their open
- * streams may have replied.
+ * Returns whether a handler was seen to return, so that its replies are counted. NestJS handlers
+ * are not observed, so their open streams may have replied.
  */
 function isObserved(counts: Counts, handler: string): boolean {
   return counts.get('handler')?.get(handler)?.has('replies') === true

@@ -18,7 +18,7 @@ import { oneOfFrom } from '../shared/random-choice.ts'
 const SEED_OFFSET = 61 * 2 ** 40
 /**
  * Possible downtimes after a crash: a supervisor's quickest restart, an ordinary restart, or until
- * the faults end.
+ * the faults end. `longestFaultMsOf` caps them.
  */
 const DOWN_MS = [30, 300, Infinity]
 /**

@@ -23,7 +23,7 @@ export type Release = 'after-round' | 'ahead-of-next' | 'timed' | 'at-once'
 /** The fault settings of one seed. Numbers are probabilities unless stated otherwise. */
 export interface Tactics {
   /**
-   * When the targeted envelope faults begin, as a fraction of the fault period, so that some runs
+   * When these tactics begin to hit envelopes, as a fraction of the fault period, so that some runs
    * start calmly.
    */
   readonly start: number
@@ -40,7 +40,7 @@ export interface Tactics {
   readonly cut: number
   /** Probability that a broadcast, or its replies, are held until another round has passed. */
   readonly stall: number
-  /** Probability that a broadcast reaches only a minority. */
+  /** Probability that a broadcast reaches only a minority. Its other envelopes are withheld. */
   readonly trickle: number
   /** Probability that a node is isolated for a while in the middle of a broadcast. */
   readonly isolate: number
