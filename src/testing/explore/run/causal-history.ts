@@ -12,6 +12,7 @@ import { textOf } from '../../values.ts'
 import { isUnsent } from '../../simulation/run-stats/unsent.ts'
 
 const LOSING_CRASH = /^crash (\d+) losing /
+const LATE_START = /^late-start (\d+)$/
 
 /** The events that a violation depends on, in chronological order, and their counts by kind. */
 export interface CausalHistory {
@@ -42,10 +43,7 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
   const incarnations = new Map<Pid, Incarnation>()
   const knownIncarnations = new Set<Incarnation>()
   const outputCounts = new Map<string, number>()
-  /**
-   * Number of starts per process within the trace. A first start precedes the trace, unless it is a
-   * `late-start`.
-   */
+  /** Number of restarts per process. A first start precedes the trace, or is a `late-start`. */
   const startCounts = new Map<Pid, number>()
   const nextIndex = (key: string): number => {
     const count = outputCounts.get(key) ?? 0
@@ -77,11 +75,15 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
       case 'received':
         annotatedEvents.push({ event, messageKey: keyOf({ ...event, to: event.pid }) })
         break
-      case 'fault':
+      case 'fault': {
+        // Offset the `started` event that follows a `late-start`, because it is not a restart.
+        const latePid = LATE_START.exec(event.fault)?.[1]
+        if (latePid !== undefined) startCounts.set(Number(latePid), -1)
         annotatedEvents.push(
           event.envelope ? { event, messageKey: keyOf(event.envelope) } : { event },
         )
         break
+      }
       case 'output': {
         const restarts = startCounts.get(event.pid) ?? 0
         const index = nextIndex(`${event.pid} ${restarts}`)
