@@ -23,10 +23,10 @@ export interface Snapshot {
   readonly jobs: readonly JobReport[]
   /**
    * The number of listed members that are lost or persistently unreachable. Undefined without
-   * `joinCluster`.
+   * `joinCluster`, or after closing.
    */
   readonly missing: number | undefined
-  /** Whether DNS lookups keep failing. Undefined without `joinCluster`. */
+  /** Whether DNS lookups keep failing. Undefined without `joinCluster`, or after closing. */
   readonly isLookUpFailing: boolean | undefined
   readonly hasUnusablePeers: boolean
   readonly deadPaths: number

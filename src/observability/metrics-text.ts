@@ -70,7 +70,7 @@ function labelsText(labels: Readonly<Record<string, string>>): string {
   return `{${pairs.join(',')}}`
 }
 
-/** Escapes a label value, since a cluster name may contain any character. */
+/** Escapes a label value, since a name may contain quotes or backslashes. */
 function escapeLabel(value: string): string {
   return value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')
 }

@@ -71,8 +71,8 @@ export class Wire {
    */
   #lookup: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
   /**
-   * The peers that have come up or were lost. Each is asked for its adapters once its listeners are
-   * known.
+   * The peers to ask for their adapters once their listeners are known, as after a reconnection, a
+   * loss or a local stall.
    */
   readonly #ungreeted = new Set<Pid>()
   /**

@@ -9,7 +9,9 @@ interface NodeUsers {
   readonly servers: Set<{ close(): Promise<void> }>
   /** The waiting events of each server. */
   readonly queues: Set<{ readonly isFull: boolean }>
-  /** The pending emitted events. Each subscription closes when its event ends. */
+  /**
+   * A subscription for each pending `emit` or resend. A decoupled `emit` ends once it is queued.
+   */
   readonly events: ChurnSet<Subscription>
   /** Each completes when the queued events of a decoupled client have ended. */
   readonly flushes: Set<Observable<unknown>>

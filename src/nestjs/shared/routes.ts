@@ -67,7 +67,7 @@ export function announce(
 }
 
 /**
- * Packs patterns into few entries, because every node stores them. Without patterns, it returns one
+ * Packs patterns into few entries, because other nodes store them. Without patterns, it returns one
  * empty entry.
  */
 function entriesOf(handlers: ReadonlyMap<unknown, MessageHandler>, eventMark: string): string[][] {
