@@ -51,7 +51,7 @@ export class Search<State, Input, Output> {
   readonly #opaqueNames = new Map<object, string>()
   /**
    * Gives a unique name to an object that cannot be compared by value. This slows the search, but
-   * changes no verdict.
+   * cannot make a verdict wrong.
    */
   readonly #nameOpaque = (value: object): string => {
     const names = this.#opaqueNames

@@ -98,7 +98,8 @@ export function describeCall({ client, input, calledMs }: TracedCall): string {
 }
 
 /**
- * Deep-copies a value, because a process may answer with its own Set or array and mutate it later.
+ * Deep-copies plain data, because a process may answer with its own Set or array and mutate it
+ * later.
  */
 function snapshotOf<T>(value: T): T {
   return copyValue(value, { function: (one) => one, object: () => undefined })

@@ -8,8 +8,8 @@ const SPARE_TURN = 'Expected a due immediate or interval'
 
 /**
  * Wraps scheduled work to ignore the `SPARE_TURN` error. RxJS schedules one action per timer, but
- * each action runs the oldest due timer. If that timer cancels the action's own timer, one action
- * is left over with nothing to run, which is harmless.
+ * each action runs one due timer, not necessarily its own. If that timer cancels the action's own
+ * timer, one action is left over with nothing to run, which is harmless.
  */
 export function ignoringSpareTurn<T>(work: Work<T>): Work<T> {
   return function (state) {

@@ -320,7 +320,7 @@ export class RaftInvariants {
     if (!isJoint) this.#fail(`node ${pid} changes the voters without joint consensus`)
   }
 
-  /** Checks that the replica uses the latest membership in its log, even after a truncation. */
+  /** Checks that, after a truncation, the replica uses the latest membership left in its log. */
   #checkMembership({ pid, log }: Raft): void {
     const found = textOf(log.membership)
     let expected: string | undefined

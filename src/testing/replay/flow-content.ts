@@ -27,8 +27,8 @@ export function isFlow(event: NodeTraceEvent): boolean {
 }
 
 /**
- * Returns whether an envelope is its sender's first in a new association. An association is the
- * state that two nodes share for streams, topics and presence.
+ * Returns whether an envelope introduces its sender, or is the sender's first in a new association.
+ * An association is the state that two nodes share for streams, topics and presence.
  */
 export function beginsAssociation({ msg }: SentEvent | ReceivedEvent): boolean {
   return Array.isArray(msg) && msg[2] === 0

@@ -12,7 +12,8 @@ import type { Recording } from '../../node/recording/recording.ts'
 const FETCH_SERVICE = serviceId(FETCH.kind, FETCH.name).wire
 
 /**
- * Computes the keys for messages sent to one peer. They omit timestamps, which differ in a replay.
+ * Computes the keys for messages sent to one peer. They omit this node's timestamps, which differ
+ * in a replay.
  */
 export class MessageKeys {
   readonly #codec: CellCodec
@@ -59,8 +60,8 @@ export class MessageKeys {
   }
 
   /**
-   * Returns the key of a value in a fetch reply. Omits the fields that depend on timing: the clock
-   * and `queuedSince` in the reply's first value, and the age of this node's own entries.
+   * Returns the key of a value in a fetch reply. Omits these timing-dependent fields: the clock and
+   * `queuedSince` in the reply's first value, and the age of this node's own entries.
    */
   #ofFetched(cell: Bytes): string {
     const fetched = tryDecode(this.#codec, cell, false)

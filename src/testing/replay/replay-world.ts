@@ -160,8 +160,8 @@ export class ReplayWorld {
   }
 
   /**
-   * Applies a recorded event if it is an input. The protocol must reproduce the other events, so
-   * sends are only tracked.
+   * Applies a recorded input event. The protocol must reproduce the other events. A recorded send
+   * can still end an association or release a held call.
    */
   apply(event: NodeTraceEvent): void {
     if (event.type === 'link') {

@@ -22,7 +22,7 @@ export interface FaultSpan {
   readonly ending?: string
   /** The affected nodes; empty if all are affected. */
   readonly pids: readonly number[]
-  /** Whether the fault lasts until the end of the test. */
+  /** Whether nothing on the lane ends the fault. */
   readonly isOpenEnded: boolean
 }
 
