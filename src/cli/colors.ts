@@ -15,7 +15,7 @@ const STYLES = {
   detail: 'dim',
 } as const
 
-/** The line prefixes that are colored in every command's output. */
+/** The line prefixes that `paintLines` colors, with their roles. */
 const FIRST_WORDS: readonly (readonly [RegExp, Meaning])[] = [
   [/^(?:error|Warning|[A-Z]+_[A-Z_]+):/gm, 'problem'],
   [/^!(?= )/gm, 'problem'],

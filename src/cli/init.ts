@@ -279,8 +279,8 @@ async function formerConfig(
 }
 
 /**
- * Returns the pids that ever had a certificate. They are not reused, since a stolen certificate
- * would still be valid.
+ * Returns the pids that ever had a certificate from the cluster's own CA. They are not reused,
+ * since a stolen certificate would still be valid.
  */
 async function usedPids(path: string): Promise<readonly Pid[]> {
   const { tls, members } = await readConfig(path)

@@ -7,7 +7,7 @@ import { paintLines } from './colors.ts'
 import { runProgram } from './program.ts'
 
 // Tolerate a closed pipe, as in `rx-cluster … | head`, to keep the command's own exit code.
-// Long-running commands listen for this error themselves, and stop.
+// Commands that run until interrupted listen for this error themselves, and stop.
 process.stderr.on('error', () => undefined)
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') return

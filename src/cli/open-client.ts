@@ -79,7 +79,7 @@ export async function openClient(config: string, options: ClientOptions): Promis
   throw new UsageError(`${config} has no occasional client for this command: ${advice}`)
 }
 
-/** Throws at once if an address is in use. A node would first wait a second for it. */
+/** Throws at once if a TCP address is in use. A node would first wait a second for it. */
 async function requireFree(bind: string): Promise<void> {
   const address = parseEndpoint(bind)
   if (address === undefined || 'name' in address) return

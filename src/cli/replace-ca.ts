@@ -32,7 +32,7 @@ export async function addCa(directory: string): Promise<void> {
 }
 
 /**
- * Removes all CAs except the one for `ca.key`. Throws if a node certificate in the directory still
+ * Removes all CAs except the one for `ca.key`. Throws if the certificate of one of `nodes` still
  * needs an old CA.
  */
 export async function dropOldCas(

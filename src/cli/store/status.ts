@@ -94,7 +94,10 @@ function versionText({ version, supportedVersion = 0 }: Row): string | number | 
   return isNewer ? `${version} (supports ${supportedVersion})` : version
 }
 
-/** Builds suggested commands with this invocation's options, so that they can be run as printed. */
+/**
+ * Builds suggested commands with this invocation's group and identity options, so that they can be
+ * run as printed.
+ */
 function commandsFor(
   config: string,
   { group, as, key, secret, insecure }: StoreOptions,

@@ -229,7 +229,7 @@ export function outageOf(survey: Survey): Finding | undefined {
   return { type, ageMs, detail: { ...detail, hindrance } }
 }
 
-/** Returns the longest time that another replica has reported a node as absent. */
+/** Returns how long a node has been absent: the longest absence that any replica reports. */
 function absenceMs({ nodes }: Survey, pid: Pid): number | undefined {
   const ages = nodes.flatMap(({ absences = [] }) => absences.filter(([one]) => one === pid))
   return ages.length === 0 ? undefined : Math.max(...ages.map(([, ageMs]) => ageMs))

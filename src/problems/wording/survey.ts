@@ -29,8 +29,8 @@ const NO_MAJORITY = {
     '"store recover --accept-loss" on the newest folder',
 }
 /**
- * Fallback texts for a replica that sends no text of its own, because it does not allow payloads or
- * runs an older release.
+ * Fallbacks for a replica's own text, which may be withheld to protect user data, or be missing in
+ * an older release.
  */
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   stalled: 'is not committing, although entries are waiting',
