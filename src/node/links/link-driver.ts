@@ -354,6 +354,7 @@ export class LinkDriver implements ConnectionHandler {
   /** Decodes a frame. If it is malformed, reports it and returns undefined. */
   #decode(parts: Frame): WireFrame | undefined {
     try {
+      // The second argument names the end that has sent the frame.
       return decodeFrame(parts, 'listener')
     } catch (error) {
       if (!(error instanceof MalformedFrame)) throw error

@@ -28,10 +28,10 @@ export class LastServed {
 }
 
 /**
- * Returns batches in arrival order, for up to `TASK_MS_MAX` per task. A sender that uses up this
- * time is deferred to later turns of the event loop, so that other senders' frames are still read
- * and processed at once. It is not deferred while it is the only sender. A sender that exceeds its
- * rate limit waits until the limit allows more.
+ * Returns batches in arrival order, for one time slice per task. A sender that uses up this time is
+ * deferred to later turns of the event loop, so that other senders' frames are still read and
+ * processed at once. It is not deferred while it is the only sender. A sender that exceeds its rate
+ * limit waits until the limit allows more.
  *
  * The calls in each task are:
  *

@@ -77,9 +77,9 @@ export interface InboxParts {
  * the same turn receive it. If they all unsubscribe before it is empty, the rest waits for the next
  * subscriber.
  *
- * Batches are processed as soon as their frame is read, for up to `TASK_MS_MAX` per task, unless
- * the inbox is paused or the buffer is full. The invariants documented on the fields hold between
- * tasks, until `complete`.
+ * Batches are processed as soon as their frame is read, for one time slice per task (see
+ * `time-slice.ts`), unless the inbox is paused or the buffer is full. The invariants documented on
+ * the fields hold between tasks, until `complete`.
  */
 export class Inbox implements BatchConsumer {
   readonly envelopes: Observable<Envelope>

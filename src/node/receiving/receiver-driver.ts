@@ -238,6 +238,7 @@ export class ReceiverDriver {
       return
     }
     try {
+      // `'caller'` names the end that has sent the frame.
       this.#queue.run({ type: 'frame', connection, frame: decodeFrame(parts, 'caller') })
     } catch (error) {
       if (!(error instanceof MalformedFrame)) throw error

@@ -303,7 +303,10 @@ export type ReadTicket = { readonly lease: boolean } & (
   { readonly ticket: unknown } | { readonly from: Pid; readonly id: number }
 )
 
-/** Entries that are to be appended: see `encodeEntries`. */
+/**
+ * A block of entries (see `encodeEntries`) without a term or index yet. The leader turns it into an
+ * `EntryBlock`.
+ */
 export interface Proposal {
   readonly count: number
   readonly bytes: Uint8Array

@@ -1,7 +1,7 @@
 /**
  * The commands that this node proposes, from `propose` until they are applied.
  *
- *     queued ── a leader is known ──► sent ── its entry is applied here ──► settled
+ *     queued ── a leader is known ──► sent ── its result arrives ──► settled
  *                 ▲                    │
  *                 └── another leader, or the oldest one has waited for a while
  *
@@ -52,7 +52,10 @@ export type PendingOutcome =
 /** Sends entries to the leader, which may be this replica. */
 export type Propose = (proposals: readonly Proposal[]) => void
 
-/** The limits on commands in flight: in bytes, and in full blocks. */
+/**
+ * The limits on commands in flight: in bytes, and in full blocks. `CommandWindow` also limits their
+ * number.
+ */
 const WINDOW_BYTES = 4 * 1024 * 1024
 const WINDOW_BLOCKS = 256
 
@@ -71,6 +74,7 @@ export class Proposals {
   #sentBytes = 0
   readonly #propose: Propose
   readonly #newNonce: () => number
+  /** The id of the open session: see `sessionAt`. */
   #session: Index | undefined
   /** The nonce of the session that has been requested but not yet opened. */
   #nonce: number | undefined

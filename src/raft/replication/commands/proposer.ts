@@ -85,8 +85,8 @@ export class Proposer<Command, Result> {
   }
 
   /**
-   * Like `propose`, but does not copy the result, so the caller must neither modify it nor pass it
-   * on.
+   * Proposes a command for the store. Unlike `propose`, it does not copy the result, so the caller
+   * must neither modify it nor pass it on. `keys` are the keys that it writes: see `KeySequencer`.
    */
   submit(command: Command, keys?: CommandKeys): Observable<{ readonly result: Result }> {
     return this.#propose(command, 'library', keys)

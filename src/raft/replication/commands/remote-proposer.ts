@@ -38,7 +38,8 @@ export class RemoteProposer<Command, Result> extends Proposer<Command, Result> {
         }
       },
     })
-    // Always send: if there is no leader, the member waits for one.
+    // Always send. A member that has just lost its leader holds the block. One that is starting or
+    // cut off declines it, and `ask` tries another.
     this.proposals.onLeader(true)
   }
 

@@ -10,6 +10,7 @@ const SESSIONS_MAX = 10_000
 
 /** A session as it is saved in a snapshot. */
 export interface SavedSession {
+  /** The session's id: see `sessionAt`. */
   readonly name: Index
   readonly settled: number
   readonly lastUsed: Index

@@ -1,4 +1,4 @@
-/** Shrinks a failure: finds a plan with fewer events under which the same check fails. */
+/** Shrinks a failure: finds a plan that fails the same check and is easier to read (see `cost`). */
 import {
   type AnnotatedEvent,
   type CausalHistory,
@@ -43,8 +43,9 @@ import { describeThrown } from '../../simulation/time/call-site.ts'
 /** How much work to spend on shrinking. More runs take longer, but produce a smaller failure. */
 export interface ShrinkOptions {
   /**
-   * Maximum number of runs of the search for a smaller plan. The final stages add as many again, but
-   * at most 500, and twice that with `schedule`. Default: 2,000.
+   * Maximum number of runs of the search for a smaller plan. The final cleanup gets the same number
+   * of further runs, but at most 500. With `schedule`, that stage gets as many as the cleanup.
+   * Default: 2,000.
    */
   readonly runs?: number | undefined
   /** How many other seeds to try with a reduced plan. Default: 40. */
@@ -216,6 +217,8 @@ class Shrinker {
     const isEventual = found.run.awaitedSinceMs !== undefined
     const original = yield* this.#healedEarly(found, foundPlan)
     const plan = isEventual ? original.run.plan : foundPlan
+    // If the check may depend on liveness or the final state, `isFair` compares every candidate with
+    // this run. Clear the cache, because its results were not compared.
     if (this.#scenario.async === true || original.run.isComplete || isEventual) {
       const isFinal = isEventual || original.violation.atMs >= (plan.healedMs ?? Infinity)
       if (isFinal && (yield* this.#run({ ...plan, faults: [], commands: [] })) !== undefined)
@@ -425,6 +428,7 @@ class Shrinker {
       const isRoot = ({ pattern }: AnnotatedEvent): boolean =>
         pattern !== undefined && patterns?.has(pattern) !== false
       const history = causalHistoryOf(annotatedEvents, isRoot)
+      // Without roots, the causal history is the whole trace.
       const fullHistory = causalHistoryOf(annotatedEvents, () => false)
       failing = {
         run: { ...run, plan: truncateAtViolation(plan, violation, this.#scenario.async) },
