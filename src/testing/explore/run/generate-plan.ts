@@ -147,17 +147,17 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
  * Generates a plan for shrinking, with the scenario's default network delay. Unless the seed runs
  * in rounds, it also clears `faults` and usually moves commands earlier. New plans are needed
  * because a failure with several elections shrinks badly: any change moves their timeouts.
- * @param isCutShort ends the run when the fault period ends
+ * @param endsAtHeal ends the run when the fault period ends
  */
-export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: boolean): Plan {
+export function generateCalmPlan(scenario: Scenario, seed: number, endsAtHeal: boolean): Plan {
   const { delay: _, ...plan } = generatePlan(scenario, seed)
   const { healedMs = plan.untilMs } = plan
-  if (isInRounds(scenario, seed)) return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs }
+  if (isInRounds(scenario, seed)) return { ...plan, untilMs: endsAtHeal ? healedMs : plan.untilMs }
   const speedup = 2 ** (seed % 4)
   const commands = plan.commands.map((command) =>
     command.atMs < healedMs ? { ...command, atMs: Math.ceil(command.atMs / speedup) } : command,
   )
-  return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs, faults: [], commands }
+  return { ...plan, untilMs: endsAtHeal ? healedMs : plan.untilMs, faults: [], commands }
 }
 
 function peerRange({ peers }: Scenario): readonly [number, number] {

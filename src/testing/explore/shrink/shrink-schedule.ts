@@ -57,19 +57,19 @@ export function isReaction({ commands }: Plan, annotated: readonly AnnotatedEven
 
 /**
  * Offers `judge` the plans of ever smaller schedules.
- * @param frame a plan without faults or commands
+ * @param emptyPlan a plan without faults or commands
  */
 export function* shrinkSchedule(
   scenario: Scenario,
-  frame: Plan,
+  emptyPlan: Plan,
   schedule: readonly Step[],
   judge: ScheduleJudge,
 ): Runs<void> {
-  const random = seededRandom(frame.seed)
+  const random = seededRandom(emptyPlan.seed)
   const oneOf = oneOfFrom(random)
-  const stepMs = stepMsOf(scenario, frame)
+  const stepMs = stepMsOf(scenario, emptyPlan)
   const faithful = {
-    seed: frame.seed,
+    seed: emptyPlan.seed,
     // Allow time for a reaction: a message delay, and up to five syncs of 1 ms each.
     quietMs: 2 * stepMs + 4,
     tries: 5,
@@ -77,7 +77,7 @@ export function* shrinkSchedule(
     dropsOthers: true,
     mayDelay: allowedKinds(scenario).has('delay'),
     spared: scenario.spared ?? [],
-    endMs: frame.healedMs ?? frame.untilMs,
+    endMs: emptyPlan.healedMs ?? emptyPlan.untilMs,
   }
   const vary = (settings: typeof faithful): typeof faithful => ({
     ...settings,
@@ -102,7 +102,7 @@ export function* shrinkSchedule(
     const steps = keepsSteps ? best.steps : oneOf(...REDUCTIONS)(best.steps, oneOf)
     const settings =
       hasFailed && !keepsSteps && random() < 0.6 ? best.settings : vary(best.settings)
-    const plan = { ...frame, seed: settings.seed }
+    const plan = { ...emptyPlan, seed: settings.seed }
     let director!: Director
     const run = yield* judge.attempt(plan, {
       keepTrace: true,
@@ -138,11 +138,11 @@ type Reduction = (steps: readonly Step[], oneOf: OneOf) => readonly Step[]
 /**
  * Removes one command, all faults of one node, or all timer-triggered sends with the same strings.
  */
-const withoutSort: Reduction = (steps, oneOf) => {
-  const sortOf = (step: Step): unknown =>
+const withoutCategory: Reduction = (steps, oneOf) => {
+  const categoryOf = (step: Step): unknown =>
     step.type === 'send' ? step.words : step.type === 'fault' ? step.pid : step
-  const sort = oneOf(...new Set(causesIn(steps).map(sortOf)))
-  return steps.filter((step) => !isCause(step) || sortOf(step) !== sort)
+  const category = oneOf(...new Set(causesIn(steps).map(categoryOf)))
+  return steps.filter((step) => !isCause(step) || categoryOf(step) !== category)
 }
 
 /**
@@ -164,8 +164,8 @@ const withoutMoment: Reduction = (steps, oneOf) => {
 
 /** The reductions to choose from at random. Repeating an entry raises its weight. */
 const REDUCTIONS: readonly Reduction[] = [
-  withoutSort,
-  withoutSort,
+  withoutCategory,
+  withoutCategory,
   withoutSpan,
   withoutSpan,
   withoutMoment,

@@ -18,7 +18,7 @@ import {
   minPeersOf,
 } from '../run/generate-plan.ts'
 import {
-  FAULT_SORTS,
+  FAULT_CATEGORIES,
   truncateAtViolation,
   compressTime,
   earlierRounds,
@@ -249,7 +249,7 @@ class Shrinker {
       this.#runsLeft = budgetShare
       // Do not split the time: one fully shrunk plan is better than three half-shrunk ones.
       this.#endBy(STAGE_ENDS.search)
-      const candidate = yield* this.#search(yield* this.#minimize(start))
+      const candidate = yield* this.#mutateRandomly(yield* this.#minimize(start))
       if (best === undefined || cost(candidate) < cost(best)) best = candidate
       budget -= budgetShare - this.#runsLeft
     }
@@ -272,7 +272,7 @@ class Shrinker {
   /** Shrinks the schedule of a failure, within the fault period of the original plan. */
   *#smallerSchedule(long: FailingRun, { healedMs, untilMs }: Plan): Runs<FailingRun> {
     const { seed, peers, delay, drift } = long.run.plan
-    const frame = {
+    const emptyPlan = {
       seed,
       peers,
       ...defined({ delay, drift, healedMs }),
@@ -287,11 +287,16 @@ class Shrinker {
     const reserve = this.#runsLeft >> 2
     this.#runsLeft -= reserve
     this.#endBy(STAGE_ENDS.search)
-    yield* shrinkSchedule(this.#scenario, frame, scheduleOf(long.run.plan, long.annotatedEvents), {
-      isSpent: () => this.#isSpent,
-      attempt: (plan, options) => this.#attempt(plan, options),
-      offer: (plan) => this.#run(plan),
-    })
+    yield* shrinkSchedule(
+      this.#scenario,
+      emptyPlan,
+      scheduleOf(long.run.plan, long.annotatedEvents),
+      {
+        isSpent: () => this.#isSpent,
+        attempt: (plan, options) => this.#attempt(plan, options),
+        offer: (plan) => this.#run(plan),
+      },
+    )
     this.#runsLeft += reserve
     this.#endBy(STAGE_ENDS.polish)
     yield* this.#minimize(this.#cheapest)
@@ -331,7 +336,7 @@ class Shrinker {
     const isRoot = ({ outputName }: AnnotatedEvent): boolean =>
       outputName !== undefined && roots.has(outputName)
     const history = causalHistoryOf(annotatedEvents, isRoot, violation.atMs)
-    const isCutShort =
+    const isBudgetSpent =
       (this.#isOutOfTime || this.#isOutOfRuns) && eventsOf({ run, history }) > READABLE_EVENTS
     const budget = this.#isOutOfTime ? `seconds: ${this.#seconds}` : `runs: ${this.#budget}`
     return {
@@ -341,7 +346,7 @@ class Shrinker {
       history,
       runs: this.#runs,
       isOutOfTime: this.#isOutOfTime,
-      spentBudget: isCutShort ? budget : undefined,
+      spentBudget: isBudgetSpent ? budget : undefined,
     }
   }
 
@@ -368,7 +373,7 @@ class Shrinker {
 
   /** Applies each reduction until none helps. */
   *#minimize(start: FailingRun): Runs<FailingRun> {
-    let best = yield* this.#fewerEvents(yield* this.#fewerSorts(start))
+    let best = yield* this.#fewerEvents(yield* this.#fewerCategories(start))
     for (let improved = true; improved && !this.#isSpent;) {
       const previous = best
       best = yield* this.#fewerPeers(best)
@@ -385,7 +390,7 @@ class Shrinker {
   /**
    * Random search: mutates the plan, and accepts every failing mutation whose `cost` is no higher.
    */
-  *#search(start: FailingRun): Runs<FailingRun> {
+  *#mutateRandomly(start: FailingRun): Runs<FailingRun> {
     const random = seededRandom(start.run.plan.seed)
     const minPeers = minPeersOf(this.#scenario)
     let best = start
@@ -485,11 +490,11 @@ class Shrinker {
     const like = faults.some(({ fault }) => fault.type === 'isolate')
       ? seedsLike(this.#scenario, failedSeed)
       : undefined
-    const isCutShort = healedMs === undefined
+    const endsAtHeal = healedMs === undefined
     for (let seed = 1; seed <= this.#smallPlans; seed++) {
       const small =
         like !== undefined && seed % 4 !== 0
-          ? generateCalmPlan(this.#scenario, like.next().value, isCutShort)
+          ? generateCalmPlan(this.#scenario, like.next().value, endsAtHeal)
           : generateSmallPlan(this.#scenario, seed)
       const plan = this.#original ? withoutLateCommands(small, this.#original.plan) : small
       const failing = hasTargetedFaults(this.#scenario)
@@ -504,12 +509,12 @@ class Shrinker {
    * Removes whole categories of faults at once, because a seed may have hundreds of irrelevant
    * duplicates.
    */
-  *#fewerSorts(start: FailingRun): Runs<FailingRun> {
+  *#fewerCategories(start: FailingRun): Runs<FailingRun> {
     let best = start
-    for (const sortOf of start.run.plan.faults.length > FEW_FAULTS ? FAULT_SORTS : []) {
-      for (const sort of new Set(best.run.plan.faults.map(sortOf))) {
+    for (const categoryOf of start.run.plan.faults.length > FEW_FAULTS ? FAULT_CATEGORIES : []) {
+      for (const category of new Set(best.run.plan.faults.map(categoryOf))) {
         const { plan } = best.run
-        const faults = plan.faults.filter((one) => sortOf(one) !== sort)
+        const faults = plan.faults.filter((one) => categoryOf(one) !== category)
         best = (yield* this.#run({ ...plan, faults })) ?? best
       }
     }

@@ -59,7 +59,7 @@ const actionOf = ({ fault }: TimedFault): string => {
 }
 
 /** Functions that assign a fault to a category, from coarse to fine. */
-export const FAULT_SORTS: readonly ((timed: TimedFault) => string)[] = [
+export const FAULT_CATEGORIES: readonly ((timed: TimedFault) => string)[] = [
   actionOf,
   (timed) => `${actionOf(timed)} ${'name' in timed.fault ? timed.fault.name : ''}`,
 ]

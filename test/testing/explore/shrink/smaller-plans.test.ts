@@ -1,7 +1,7 @@
 /** The smaller variants of a plan that shrinking tries. */
 import { describe, expect, it } from 'vitest'
 import {
-  FAULT_SORTS,
+  FAULT_CATEGORIES,
   fewerPeers,
   hasEnvelopeFaults,
   plainerEnvelopeFaults,
@@ -91,7 +91,7 @@ it.each(['delay next put', 'delay next call db'])('"%s" is armed at the start, o
 
 it('faults are sorted by their action and then their name, and a restart goes with its crash', () => {
   const { faults } = planOf('1 crash 1; 1 power-off 1; 1 restart 1; 1 pause 1; 1 drop next a; 1 drop next b; 1 duplicate next a; 1 fail next call a')
-  const groups = FAULT_SORTS.map((sortOf) => faults.map(sortOf).map((sort, _, all) => all.indexOf(sort)))
+  const groups = FAULT_CATEGORIES.map((sortOf) => faults.map(sortOf).map((sort, _, all) => all.indexOf(sort)))
   expect(groups).toEqual([[0, 0, 0, 3, 4, 4, 6, 7], [0, 0, 0, 3, 4, 5, 6, 7]])
 })
 
