@@ -40,8 +40,8 @@ export interface SavedIdentity {
    */
   readonly segment: number
   /**
-   * The last entry that is known to be committed. `incarnation` identifies the run that marked it
-   * as valid for local reads, if any.
+   * The last entry that is known to be committed. `incarnation` identifies the run that closed with
+   * it marked as valid for local reads, if any.
    */
   readonly committed?: LogPosition & { readonly incarnation: number | undefined }
   /**

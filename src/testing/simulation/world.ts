@@ -175,7 +175,7 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
    */
   runUntil(condition: () => boolean, withinMs: number): boolean
   /**
-   * Lets virtual time pass until every link between running processes is up.
+   * Lets virtual time pass until every link between running processes is up or idle.
    *
    * @param withinMs how long to wait. Default: 10,000
    * @throws SimulationError if a link is not up in time. The message identifies the link and says

@@ -52,7 +52,7 @@ export function enterJoint(
   return changed.voters.length === 0 ? 'no-voters' : changed
 }
 
-/** Leaves joint consensus, so that the old voters are no longer part of any quorum. */
+/** Leaves joint consensus, so that a quorum no longer needs a majority of the old voters. */
 export function leaveJoint(membership: Membership): Membership | MembershipProblem {
   const { outgoing, learners, learnersNext } = membership
   if (outgoing.length === 0) return 'not-joint'

@@ -22,7 +22,7 @@ export interface FaultSpan {
   readonly ending?: string
   /** The affected nodes; empty if all are affected. */
   readonly pids: readonly number[]
-  /** Whether nothing on the lane ends the fault. */
+  /** Whether the fault is still in effect at the end of the lane. */
   readonly isOpenEnded: boolean
 }
 

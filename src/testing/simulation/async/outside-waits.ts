@@ -43,7 +43,8 @@ export class OutsideWaits {
   /**
    * Throws if a process still awaits a promise from before the run. Call it at the end of the run.
    * A handler may deliberately await a test's promise that never settles, so such a promise counts
-   * only while the process is starting. A promise from an earlier run always counts.
+   * only while the process is starting. A promise that a process of an earlier run created always
+   * counts.
    * @throws ClusterError `NONDETERMINISTIC`
    */
   check(): void {

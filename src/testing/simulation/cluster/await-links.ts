@@ -10,7 +10,7 @@ import { isUsable } from '../../../common/model/peer.ts'
 const LINKS_UP_TIMEOUT_MS = 10_000
 
 /**
- * Lets time pass until every link between running processes is up.
+ * Lets time pass until every link between running processes is up or idle.
  *
  * @param instances the running processes
  * @param isLossy whether frames may be lost, which selects the advice in the error

@@ -40,8 +40,8 @@ export function messageName({ msg, error }: Pick<Envelope, 'msg' | 'error'>): st
   if (Array.isArray(msg)) return nameOr(msg[0])
   const fields = msg as Readonly<Record<string, unknown>>
   if (isMessageName(fields['type'])) return fields['type']
-  // Scan the keys once instead of looking up each tag. This runs for every envelope, and lookups of
-  // absent fields would dominate its cost.
+  // Scan the keys once instead of looking up each tag. Every envelope gets a name, and lookups of
+  // absent fields would dominate that cost.
   let keys = ''
   let count = 0
   let hasTag = false

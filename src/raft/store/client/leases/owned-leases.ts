@@ -51,14 +51,14 @@ const RELEASE_MS = 2_500
  */
 const RELEASE_SHARE = 0.1
 /**
- * The fraction of `closeTimeoutMs` after which an aborted `withLock` fails early, if older work
- * still blocks the close. That work is assumed to await the `withLock`. The time counts from the
- * abort.
+ * The fraction of `closeTimeoutMs` after which an aborted `withLock` with no running job fails
+ * early, if older work still blocks the close. That work is assumed to await the `withLock`. The
+ * time counts from the abort.
  */
 const AWAITED_SHARE = 0.1
 /**
- * After this fraction of `closeTimeoutMs`, an aborted `withLock` fails early even if the work that
- * blocks the close is newer. Such work may await an older promise.
+ * After this fraction of `closeTimeoutMs`, an aborted `withLock` with no running job fails early
+ * even if the work that blocks the close is newer. Such work may await an older promise.
  */
 const LAST_CALL_SHARE = 0.8
 /**
