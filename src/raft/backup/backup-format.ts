@@ -41,7 +41,7 @@ export interface BackupHeader extends BackupSummary {
 export class BackupChecksum {
   readonly #hash = createHash('sha256')
 
-  /** @param lines one or more lines, each ending with LF */
+  /** @param lines zero or more lines, each ending with LF */
   add(lines: string): void {
     this.#hash.update(lines)
   }

@@ -131,7 +131,7 @@ export interface StorageHandler {
    */
   skipped?(bytes: number): void
   /**
-   * The storage has failed for good. It writes nothing more, and writes that were not reported as
+   * The storage has failed for good, and can only be closed. Writes that were not reported as
    * durable may be lost.
    */
   failed(error: ClusterError): void

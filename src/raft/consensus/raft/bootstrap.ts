@@ -19,7 +19,7 @@ import { becomeFollower } from './roles.ts'
 import { type ReplicaIdentity, foundingMembership, recordOf } from './identity.ts'
 import { membershipBlock } from '../log/block.ts'
 
-/** The term of the first entry of every log. */
+/** The term of the entry at index 1, which founds the group. */
 const FIRST_TERM = 1
 
 /**

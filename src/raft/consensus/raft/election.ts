@@ -42,8 +42,8 @@ export function campaignAtOnce(raft: Raft, context: StepContext): void {
 }
 
 /**
- * Returns whether this replica may lead: it must be a voter that is not excluded, with a complete
- * log and a writable disk.
+ * Returns whether this replica may lead. Among other things, it needs a complete log and a writable
+ * disk.
  */
 function mayLead(raft: Raft, nowMs: number): boolean {
   const { recovering, isExcluded } = raft

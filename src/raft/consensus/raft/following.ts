@@ -79,8 +79,9 @@ export function onAppendRequest(
 }
 
 /**
- * Stops the replica if the leader's entry contradicts the committed part of the log. Terms never
- * decrease, so the check also covers entries that were compacted into the snapshot.
+ * Stops the replica if the leader's entry has a committed index, but a later term than the last
+ * committed entry. Terms never decrease, so the check also covers entries that were compacted into
+ * the snapshot.
  */
 export function checkCommitted({ log, commitIndex }: Raft, { index, term }: LogPosition): void {
   protectCommitted(index > commitIndex || term <= (log.termAt(commitIndex) ?? term))

@@ -48,8 +48,9 @@ export function continues(identity: ReplicaIdentity, recorded: RecordedIdentity)
   const { replicaId, incarnations } = identity
   if (replicaId !== recorded.replicaId) return false
   if (incarnations.includes(recorded.incarnation)) return true
-  // Also accept a disk that lists only later incarnations. A disk drops old ones once its own log
-  // records a later one, so this replica's log is merely behind.
+  // Also accept a disk that lists only later incarnations, unless its list is full. Until then, a
+  // disk drops old ones only after its own log records a later one, so this replica's log is merely
+  // behind.
   const isLater = startsOf(incarnations[0] ?? 0) > startsOf(recorded.incarnation)
   return isLater && incarnations.length < INCARNATIONS_MAX
 }
