@@ -70,6 +70,7 @@ async function check(path: string, { key, secret, json }: CheckOptions): Promise
   const keys = memberKeys(config, secrets)
   const warnings = nodes.flatMap(endpointWarnings)
   // Warn if a node runs without keys although an environment variable sets a secret or certificate.
+  // If only some nodes need `RX_CLUSTER_SECRET`, the others still run without keys.
   const [plain] = keys === undefined || takesText ? unneeded : []
   const ignored = plain && ignoredVariables(plain.pid, plain.bind)
   if (ignored) warnings.push(ignored)

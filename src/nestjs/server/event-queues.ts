@@ -5,7 +5,10 @@ import { EVENT_BYTES } from '../shared/event-window.ts'
 import type { HandledCall } from './handled-call.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 
-/** The bytes that a queue buffers before it applies backpressure, like a socket buffer. */
+/**
+ * The bytes that a queue buffers, like a socket buffer. Beyond that, it applies backpressure, or
+ * drops fan-out events.
+ */
 const BUFFER_BYTES = 16 * 2 ** 20
 
 /** An event that the server has received. */
