@@ -79,7 +79,7 @@ export function withProcessFaults(scenario: Scenario, plan: Plan): Plan {
 }
 
 /**
- * Keeps each link between two groups of nodes cut for a random time, at the start and after each
+ * Keeps links between two groups of nodes cut, each for a random time, at the start and after each
  * partition heals.
  */
 function* lateLinks(random: Random, plan: Plan, lateMsMax: number): Iterable<TimedFault> {

@@ -99,9 +99,9 @@ export class FaultInjector implements Search {
   }
 
   /**
-   * Ends all faults: heals the network and the disks, resumes and restarts all processes, resets
-   * their clocks, and delivers delayed envelopes. A process whose disk has failed is restarted too.
-   * Only the nodes of `plan.down` stay down or cut off.
+   * Ends the fault period: heals the network and the disks, resumes and restarts all processes,
+   * ends their `skew` faults, and delivers delayed envelopes. A process whose disk has failed is
+   * restarted too. Only the nodes of `plan.down` stay down or cut off.
    */
   healAll({ down = [], isCutOff }: Plan): void {
     this.#isHealed = true

@@ -55,7 +55,10 @@ export interface PlanOutcome extends PlanRun {
   readonly earlyCommands: readonly PlanCommand[]
   /** The methods of fakes that processes have called. */
   readonly methods: ReadonlySet<string>
-  /** Whether any node has saved or reported state. Always false except in a replay. */
+  /**
+   * Whether any node holds saved or reported state when the run ends. Always false except in a
+   * replay.
+   */
   readonly hasStates: boolean
   /** Whether the run got far enough to complete the trace that its checks subscribe to. */
   readonly isComplete: boolean
