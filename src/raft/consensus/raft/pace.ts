@@ -130,8 +130,9 @@ export function peerSyncMs(
 }
 
 /**
- * Returns when to measure a slow disk again with an empty write. Without a leader, no other write
- * would measure it. The pause between measurements leaves the disk free for an election's writes.
+ * Returns when to measure a slow disk again with an empty write. Without a leader, there may be no
+ * other write to measure it. The pause between measurements leaves the disk free for an election's
+ * writes.
  */
 export function probesAtMs(raft: Raft, nowMs: number): number {
   const { pace, tuning, disk, writesInFlight } = raft

@@ -70,7 +70,7 @@ export interface AppendAnswer {
   readonly term: Term
   /** The latest heartbeat round that the follower has received. */
   readonly round: number
-  /** The highest index up to which the follower's log matches the leader's and is durable. */
+  /** The highest index up to which the follower's log is known to match and be durable. */
   readonly match: Index
   /** Set if the follower has rejected the request because the logs differ. */
   readonly conflict?: Conflict
@@ -85,8 +85,8 @@ export interface Conflict {
 }
 
 /**
- * A chunk of a snapshot, which replaces entries that the leader has compacted (InstallSnapshot in
- * the thesis, figure 5.3). The bytes are those of the snapshot file: see `snapshot-bytes.ts`.
+ * A chunk of a snapshot, for a follower that is empty or needs compacted entries (InstallSnapshot
+ * in the thesis, figure 5.3). The bytes are those of the snapshot file: see `snapshot-bytes.ts`.
  */
 export interface SnapshotPart {
   readonly type: 'snapshot-part'
@@ -214,7 +214,7 @@ export interface Introduction {
   readonly hasLog: boolean
   /** The founding members that the sender is configured with; empty if it has entries. */
   readonly members: readonly Pid[]
-  /** The id of the receiver's disk as the sender knows it, or 0 if it is unknown. */
+  /** The id of the receiver's disk as the sender knows it; 0 if it is unknown, or with `hasLog`. */
   readonly replicaId: number
 }
 

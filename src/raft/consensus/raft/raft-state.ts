@@ -182,7 +182,7 @@ export interface Pace {
   readonly peers: Map<Pid, PeerPace & { readonly atMs: number }>
 }
 
-/** The state of a group that is not yet founded: see `bootstrap.ts`. */
+/** The state of a replica whose log is still empty: see `bootstrap.ts`. */
 export interface Bootstrap {
   /** The founding members in the order of their pids, including this replica. */
   readonly members: readonly Pid[]

@@ -260,8 +260,8 @@ function onWritten(
   const isKnown =
     beganMs === Infinity || noteSync(raft, context.nowMs - beganMs, context.nowMs, blockedMs)
   const released = noteWritten(raft, number)
-  // After a stall, measure the disk again with an empty write. Without a leader, no other write
-  // would do so.
+  // After a stall, measure the disk again with an empty write. Without a leader, there may be no
+  // other write.
   if (!isKnown && raft.writesInFlight.length === 0) unsavedOf(raft)
   if (raft.log.durableIndex > before) raft.answerDue = true
   checkRecovery(raft)
