@@ -19,7 +19,8 @@ export const SEED_MAX = 10_000
 
 /**
  * Returns a plan that has at most one change: an event is moved or removed, or a node is removed.
- * The seed usually differs, too. The plan never gets more events, and keeps its time to recover.
+ * The seed usually differs too, and a plan without `healedMs` runs longer. The plan never gets more
+ * events, and keeps its time to recover.
  *
  * @param minPeers the minimum number of nodes
  */

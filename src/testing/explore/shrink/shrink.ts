@@ -173,8 +173,8 @@ class Shrinker {
    */
   #original: PlanOutcome | undefined
   /**
-   * Minimum number of commands to keep. Set if a liveness or final-state check also fails without
-   * commands, and so may expect them all.
+   * Minimum number of commands to keep. Set if a liveness or final-state check also fails with no
+   * commands or faults, and so may expect them all.
    */
   #commandCount: number | undefined
 

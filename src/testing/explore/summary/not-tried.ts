@@ -40,8 +40,8 @@ function rareOutages(scenario: Scenario, { seeds, coverage }: SeedResults): stri
 }
 
 /**
- * Returns which of partitions and pauses can occur. A partition needs two nodes, and a pause a node
- * that is not `spared`.
+ * Returns which of partitions and pauses are enabled and possible. A partition needs two nodes, and
+ * a pause a node that is not `spared`.
  */
 function possibleOutages({ faults = {}, peers, spared = [] }: Scenario): readonly string[] {
   const kinds: readonly string[] = faults === false ? [] : (faults.kinds ?? DEFAULT_KINDS)

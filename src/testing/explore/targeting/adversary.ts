@@ -64,7 +64,10 @@ interface NameTactics {
 
 /** What happens to the envelopes of one broadcast. */
 interface SendFate {
-  /** The receivers that get the message. For the others, it is dropped or delayed. Default: all. */
+  /**
+   * The receivers that get the message. For the others, it is dropped or delayed where allowed.
+   * Default: all.
+   */
   readonly reached?: readonly Pid[]
   readonly isStalled?: boolean
   /** The receiver at whose delivery the sender is crashed or paused. */
