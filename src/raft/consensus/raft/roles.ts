@@ -9,7 +9,7 @@ import { electionSlackMs, staggerMs } from './pace.ts'
 import { saveTerm } from './writes.ts'
 
 /**
- * Becomes a follower of `leader` in `term`, as a replica must when it sees a later term (thesis,
+ * Becomes a follower of `leader` in `term`, for example after learning of a later term (thesis,
  * section 3.3).
  *
  * @param term at least the current term

@@ -58,9 +58,7 @@ export function contentsOf({ bytes }: Proposal): BlockContents {
   return contents
 }
 
-/**
- * Returns as much of an outcome as fits into a message, and at least the outcome of one command.
- */
+/** Shrinks an outcome until it fits into a message, but keeps at least one command. */
 function fitted(outcome: BlockOutcome, room: MessageLimits): BlockOutcome {
   if (fits(outcome, room)) return outcome
   const { session, applied, failed, expired } = outcome

@@ -19,7 +19,7 @@ export interface SavedSession {
 }
 
 interface Session {
-  /** The client has received the results of all commands below this number. */
+  /** The client has the result of every command below this number, or has given up on it. */
   settled: number
   /** The cached results of applied commands, from number `settled` on. */
   readonly results: Map<number, unknown>
@@ -32,7 +32,7 @@ interface Session {
  *
  * - `new`: apply it, and `settle` its result;
  * - `repeated`: it was applied, with this result;
- * - `outdated`: it was applied, and its client has the result;
+ * - `outdated`: its client already has the result, or has given up on it;
  * - `expired`: its session is unknown, usually because it was evicted. The command may have been
  *   applied.
  */
