@@ -7,7 +7,7 @@
  *
  * A session begins with an entry of its own. Its id is the index of that entry plus the group's
  * random `founding` number, if there is one, so ids are unique whatever a client sends. The client
- * numbers its commands, and has received the results of all commands below `settled`. Numbers are
+ * numbers its commands, and no longer waits for any command below `settled`. Numbers are
  * big-endian.
  */
 import { getUint64, setUint64 } from './uint64.ts'
@@ -25,7 +25,7 @@ export interface CommandHeader {
   readonly session: Index
   /** The command's sequence number in the session, from 1. */
   readonly number: number
-  /** The client has the results of all commands below this number. */
+  /** The client no longer waits for any command below this number. */
   readonly settled: number
 }
 
