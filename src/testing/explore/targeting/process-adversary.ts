@@ -100,8 +100,8 @@ function injectCrashes(
 }
 
 /**
- * Ends each pause from an envelope or call fault slightly early, with a resume that reads the inbox
- * first. The pause's own end would fire the timers first.
+ * Ends a pause from a targeted envelope or call fault slightly early, with a resume that reads the
+ * inbox first. The pause's own end would fire the timers first.
  */
 function injectResumes(
   world: SimWorld,

@@ -39,8 +39,8 @@ const FAULTS_MAX = 200
  */
 const LEAD_ROUNDS = 2
 /**
- * Factor on the probability of holding a message back if its sender has lately sent only repeats,
- * such as heartbeats.
+ * Factor on the probability that a message begins an episode, if its sender has lately sent only
+ * repeats, such as heartbeats.
  */
 const RARE = 0.02
 

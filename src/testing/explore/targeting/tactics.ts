@@ -40,7 +40,10 @@ export interface Tactics {
   readonly cut: number
   /** Probability that a broadcast, or its replies, are held until another round has passed. */
   readonly stall: number
-  /** Probability that a broadcast reaches only a minority. Its other envelopes are withheld. */
+  /**
+   * Probability that a broadcast reaches only a minority, plus perhaps its sender. Its other
+   * envelopes are withheld.
+   */
   readonly trickle: number
   /** Probability that a node is isolated for a while in the middle of a broadcast. */
   readonly isolate: number

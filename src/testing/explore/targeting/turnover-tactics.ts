@@ -42,7 +42,7 @@ export interface TurnoverTactics {
   readonly forget: number
   /** The possible moments at which the sender is isolated, if `forget` does not apply. */
   readonly moments: readonly Moment[]
-  /** Probability that the isolated node also restarts, and so loses its leadership. */
+  /** Probability that an isolated sender also restarts, and so loses its leadership. */
   readonly restart: number
   /**
    * Roughly how long an isolation stays before it may move on, as a fraction of the fault period.
@@ -64,10 +64,10 @@ export interface TurnoverTactics {
  * The turnover styles, each with its fraction of the seeds. The remaining seeds have no turnover.
  */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<TurnoverTactics>])[] = [
-  // The "Turnover" style isolates each leader while few or no followers have its entries.
+  // The "Turnover" style isolates each leader, often while few or no followers have its entries.
   [0.14, (oneOf) => ({ payload: oneOf(0.5, 1, 1) })],
-  // The "Echo" style isolates each leader. When that leader returns, it gets the replies from its
-  // earlier term.
+  // The "Echo" style isolates or restarts each leader. When that leader returns, it gets the
+  // replies from its earlier term.
   [0.14, (oneOf) => ({ payload: 1, echo: 1, forget: oneOf(0, 0.5, 0.5), startsIsolated: true })],
   // The "Depose" style isolates a leader for a long time after its work is acknowledged. The node
   // believes that it still leads.

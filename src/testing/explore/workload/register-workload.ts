@@ -71,7 +71,7 @@ export interface RegisterWorkloadOptions<Output = unknown> {
 }
 
 const NAME = 'registerWorkload'
-/** Default of `retryMs`: about one election timeout in the Raft paper. */
+/** Default of `retryMs` with `appliedOf`: about one election timeout in the Raft paper. */
 const RETRY_MS = 300
 /**
  * Interval for polling whether the protocol has subscribed. A simulated disk opens a state and a
