@@ -537,8 +537,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   #updatePeers(): void {
     this.#peers.update(this.#raft)
-    // Keep the links to all members open. Followers send each other nothing, but an election must
-    // not wait for a connection.
+    // Keep the links to all members open. Followers may have nothing to send each other, but an
+    // election must not wait for a connection.
     const replicas =
       this.#raft && !this.#lifecycle.isShutDown ? replicasOf(this.#raft.log.membership) : []
     servicesOf(this.#mailbox)?.holdLinks(this, replicas)

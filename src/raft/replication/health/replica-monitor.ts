@@ -50,7 +50,10 @@ export class ReplicaMonitor {
   readonly #replica: RunningReplica
   readonly #setup: MonitorSetup
   #replicationState: ReplicationState = 'starting'
-  /** When the replica last had nothing to wait for, and the warnings that were emitted since. */
+  /**
+   * When the current wait began, and the warnings that were emitted since. The state `starting`
+   * counts as a wait.
+   */
   #wellMs: number
   readonly #warned = new Set<string>()
   #hasHashThrown = false

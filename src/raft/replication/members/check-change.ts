@@ -26,7 +26,7 @@ const A_PEER: Rule = { ...AN_OBJECT, expected: '{ pid, endpoint }' }
 /**
  * Validates the types in a change, and returns a copy of it. This step needs no leader.
  *
- * @throws ClusterError `CHANGE_INVALID` with every problem
+ * @throws ClusterError `CHANGE_INVALID` with all the problems that it found
  */
 export function readChange({ add = [], remove = [], replace = [] }: MemberChange): MemberChange {
   const issues: string[] = []

@@ -173,7 +173,7 @@ export class GroupLink {
     return this.#mailbox.links.value.get(pid)?.state === 'up'
   }
 
-  /** Sends a packet that only identifies this replica, so that the peer can send notes to it. */
+  /** Sends an `introduction` packet, so that the peer can send notes to this replica. */
   greet(to: Pid): void {
     if (!this.#mailbox.links.value.has(to)) return
     this.send(to, { type: 'introduction', hasLog: true, members: [], replicaId: 0 })

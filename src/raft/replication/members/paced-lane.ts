@@ -285,7 +285,7 @@ export class PacedLane {
       const latest = this.#burst
       if (latest !== burst && endMs < latest.atMs + BURST_MS) latest.loadBytes -= coveredBytes
       const isLast = --burst.receipts === 0
-      // Probe again after a slow probe, because it may only have met a busy process.
+      // Repeat a forced probe that was slow, because it may only have met a busy process.
       if (isProbe)
         this.#isProbing &&= isDelivered && this.#exceeds(endMs - nowMs, this.#roundTrips.at(-1))
       if (!isDelivered) this.#windowBytes = Math.min(this.#windowBytes, WINDOW.firstBytes)
