@@ -10,7 +10,9 @@ const LETTERS = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456
 export interface TimelineMark {
   readonly atMs: number
   readonly lane: string
-  /** The legend text for its letter. Marks with the same meaning share a letter. */
+  /**
+   * The legend text for its letter. Within a segment, marks with the same meaning share a letter.
+   */
   readonly meaning: string
   /** A sign to draw instead of a letter. It is not listed in the legend. */
   readonly sign?: '|' | '#' | '^' | '!' | '*'

@@ -31,7 +31,7 @@ const HEAD = { length: 8, halfWidth: 4 }
  */
 const BENDS = [0, 14, -14, 28, -28, 42, -42, 60, -60, 80, -80, 100, -100]
 /**
- * Fallback curves drop steeply, and then level off at a knee. `KNEES` are its positions as
+ * Fallback curves start steeply, and then level off at a knee. `KNEES` are its positions as
  * fractions of the horizontal distance, and `KNEE_DEPTH` as a fraction of the vertical one.
  */
 const KNEES = [0.3, 0.2, 0.1]
@@ -129,7 +129,7 @@ function bentControl({ from, to }: Message, bend: number, leftX: number): Point 
 }
 
 /**
- * Returns the control point of a curve that drops steeply, and ends almost parallel to the target
+ * Returns the control point of a curve that starts steeply, and ends almost parallel to the target
  * lane.
  */
 function kneeControl({ from, to }: Message, part: number): Point {

@@ -208,8 +208,8 @@ function pathOf({ args }: FaultText): string {
 }
 
 /**
- * Returns the space that faults need on the time axis, so that their bands have room for their
- * labels.
+ * Returns the space that faults need on the time axis. A lasting band gets room for its label,
+ * unless another fault starts or ends within it.
  */
 export function faultExtents(spans: readonly FaultSpan[]): readonly Extent[] {
   const frames = [...new Set(spans.flatMap(({ fromFrame, toFrame }) => [fromFrame, toFrame]))]
