@@ -34,7 +34,7 @@ export type CommandOutcome<Command, Result> =
    * copy of the command may have been applied.
    */
   | { readonly type: 'expired' }
-  /** A duplicate of a command whose result the client has already received. */
+  /** This entry had no effect, because the client already has the result, or has given up on it. */
   | { readonly type: 'outdated' }
 
 /** The callbacks that report the outcomes of applied entries. */

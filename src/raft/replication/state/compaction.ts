@@ -36,8 +36,8 @@ export interface CompactionSetup {
 export class Compaction {
   readonly #setup: CompactionSetup
   /**
-   * The bytes of log that were applied since the last snapshot began, and between the last two
-   * snapshots.
+   * The growth of the log in bytes (see `onGrown`) since the last snapshot began, and between the
+   * last two snapshots.
    */
   #logBytes = 0
   #coveredBytes = 0

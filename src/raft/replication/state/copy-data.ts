@@ -22,8 +22,8 @@ function copyBytes(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns whether a value is a plain object without nested objects. Most results are, and they can
- * be copied with a spread.
+ * Returns whether a value is a plain object without nested objects or nulls. Most results are, and
+ * they can be copied with a spread.
  */
 function isFlat(value: object): boolean {
   if (Object.getPrototypeOf(value) !== Object.prototype) return false

@@ -39,7 +39,7 @@ export function isOutOfSpace(outcome: SavedSnapshot | ClusterError): boolean {
 export class SnapshotWriter {
   readonly #source: SnapshotSource
   readonly #done: SnapshotDone
-  /** A generation counter, so that the remaining callbacks of a cancelled snapshot are ignored. */
+  /** A generation counter, by which a callback detects that its snapshot was cancelled. */
   #count = 0
   #isWriting = false
   #waiting: SnapshotDone[] = []

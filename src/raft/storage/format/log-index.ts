@@ -10,8 +10,7 @@ export interface RecordPlace {
 
 /**
  * A range of entries, from `first` up to the next region, whose records begin at `place`. Those
- * records may also hold later entries that were truncated; their replacements are in the next
- * region.
+ * records may also hold later entries that were truncated; their replacements are in later regions.
  */
 export interface LogRegion {
   readonly first: Index

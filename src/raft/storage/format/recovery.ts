@@ -219,8 +219,8 @@ function connect(log: RaftLog, index: LogIndex, snapshot: SnapshotHead | undefin
 const NO_SNAPSHOT = { last: { index: 0, term: 0 }, membership: membershipOf([]) }
 
 /**
- * Returns whether a record is a seal, which changes nothing and only proves that its predecessor is
- * durable.
+ * Returns whether a record looks like a seal: an empty record that only proves that its predecessor
+ * is durable.
  */
 function isSeal(head: RecordHead, before: RecordHead | undefined): boolean {
   return (
