@@ -139,9 +139,9 @@ function itemsIn(events: readonly SentEvent[], recording: Recording, keys: Messa
 }
 
 /**
- * Returns the sequence within which a message is compared. Replies are grouped by the id that the
- * recorded caller chose, and other messages by their type and string fields, such as a service's
- * name.
+ * Returns the sequence within which a message is compared. A reply's `values` and `end` messages
+ * are grouped by the id that the recorded caller chose, and other messages by their type and string
+ * fields, such as a service's name.
  */
 function laneOf({ fields }: Message): string {
   const [type, id] = fields

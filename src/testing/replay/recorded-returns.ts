@@ -1,13 +1,13 @@
 /**
  * Keeps a replayed node from holding a returning peer's calls longer than the recorded node did.
  *
- * When a lost or silent peer returns, a node holds that peer's calls until the peers have confirmed
- * the current version of the node's announcements. The recorded confirmations may never reach that
- * version, because the recorded node may have run another release, which counted versions
- * differently or did not ask at all. So after the first return, a peer with no outstanding
+ * When a lost or silent peer returns, a node can hold that peer's calls until the peers have
+ * confirmed the current version of the node's announcements. The recorded confirmations may never
+ * reach that version, because the recorded node may have run another release, which counted
+ * versions differently or did not ask at all. So after the first return, a peer with no outstanding
  * confirmation in the recording is treated as confirmed in the replay.
  *
- * The calls also wait until the node has fetched retained messages. A replay does not reproduce
+ * The calls can also wait until the node has fetched retained messages. A replay does not reproduce
  * silence, so the node may fetch at a different time and miss the recorded answer. A held call is
  * therefore released when its recorded reply is sent.
  */

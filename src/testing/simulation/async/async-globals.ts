@@ -61,8 +61,7 @@ export function printOutside(replacements: Replacements, tasks: NativeTasks): vo
     if (key !== 'Console') replacements.around(console, key, outside)
   replacements.around(process, 'emitWarning', outside)
   for (const stream of [process.stdout, process.stderr]) {
-    // Bind the real `write` now, because the inherited `Socket.prototype.write` is refused during a
-    // run.
+    // Bind the real `write` now, before `refuseIo` guards the inherited `Socket.prototype.write`.
     const write = stream.write.bind(stream) as (...args: unknown[]) => unknown
     const value = (...args: unknown[]): unknown => outside(() => write(...args))
     replacements.define(stream, 'write', { value, configurable: true, writable: true })

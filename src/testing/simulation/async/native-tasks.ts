@@ -88,7 +88,10 @@ export class NativeTasks implements NativeQueue, QueueObserver {
     this.#continuations = 0
   }
 
-  /** Returns which run created a promise, if that is known. */
+  /**
+   * Returns which run created a promise, if that is known. A promise of the test or of a fake
+   * counts as this run's, even if an earlier run created it.
+   */
   originOf(promise: object): 'this run' | 'an earlier run' | 'unknown' {
     const owner = (promise as Owned)[OWNER]
     if (owner === undefined) return 'unknown'

@@ -4,8 +4,8 @@
  * - The private fields of timers. Replacing `setTimeout` would miss references saved before the
  *   run, such as the common `const sleep = promisify(setTimeout)`. `async_hooks` reports each new
  *   timer, but no public API exposes its delay, its callback, or whether it was cleared.
- * - `process._tickCallback`, only for `world.run` at the start of a test's body. No public API runs
- *   pending microtasks synchronously.
+ * - `process._tickCallback`, only for calls such as `world.run` at the start of a test's body. No
+ *   public API runs pending microtasks synchronously.
  * - `process.binding('fs')`. It is the only place to stop a saved `fs/promises` function before its
  *   I/O starts.
  */
@@ -37,7 +37,8 @@ export interface NativeTimer {
   /** Calls the timer's callback. */
   readonly call: () => void
   /**
-   * Takes the timer off the real clock. It does not count as cleared, so it can still be refreshed.
+   * Takes the timer off the real clock. A `Timeout` does not count as cleared, so it can still be
+   * refreshed.
    */
   readonly release: () => void
 }

@@ -54,8 +54,8 @@ export function watchQueues(
   listenAlone(replacements, 'uncaughtException', (error, origin) => {
     if (origin !== 'unhandledRejection') observer.onUncaught(error)
   })
-  // Suppress Node.js's warning about a rejection that is handled late. The run has already failed
-  // by then.
+  // Suppress Node.js's warning about a rejection that is handled late. If the rejection matters,
+  // the run has already failed by then.
   listenAlone(replacements, 'rejectionHandled', () => undefined)
   const reject = (): void => void Promise.reject(EMPTY_QUEUES)
   return () => observer.unowned(reject)

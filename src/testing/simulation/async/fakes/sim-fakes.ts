@@ -78,7 +78,7 @@ export class SimFakes {
   readonly #handles = new WeakMap<object, object>()
   readonly #injected = new WeakSet<object>()
   readonly #hangUps = new WeakSet<object>()
-  /** The callbacks that were passed to the fake method that is on the call stack. */
+  /** The callbacks that were passed to the fake method that `#run` is calling. */
   #atHand: ReadonlySet<AnyFunction> | undefined
 
   constructor(world: SimWorld, tasks: NativeTasks) {
