@@ -288,7 +288,10 @@ class LogStorage implements Storage {
     this.#identity = next
   }
 
-  /** Runs repeatable steps, and retries them for as long as they fail with a temporary error. */
+  /**
+   * Runs repeatable steps, and retries them after each temporary error, unless the storage is
+   * closing.
+   */
   *#whenPossible<Result>(steps: () => Steps<Result>, passes = lacksDescriptor): Steps<Result> {
     const { scheduler } = this.#folder.environment
     for (;;) {

@@ -83,12 +83,14 @@ export class SegmentSupply {
   /** The known sizes of the spare segments. */
   readonly #spareBytes = new Map<number, number>()
   /**
-   * The expected growth of the log: see `Storage.plan`. Until it is set, there is no reserve file,
-   * and at most one spare segment.
+   * The expected growth of the log: see `Storage.plan`. Until it is set, no reserve file is
+   * created, and a spare segment is added only if there is none.
    */
   #plannedBytes: number | undefined
   #hasReserve = false
-  /** The free space at the last measurement; 0 after the disk has refused a write. */
+  /**
+   * The estimated free space, based on the last measurement; 0 after the disk has refused a write.
+   */
   #freeBytes = Infinity
   /** The disk space that is held back for a snapshot in progress, and when that claim expires. */
   #claim = { bytes: 0, untilMs: -Infinity }

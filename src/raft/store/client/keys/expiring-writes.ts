@@ -94,8 +94,8 @@ export class ExpiringWrites {
   }
 
   /**
-   * Obtains the leases for a transaction, and proposes it once, in order with the handle's other
-   * writes.
+   * Obtains the leases for a transaction, and proposes it in order with the handle's other writes.
+   * As with `StoreAccess.propose`, all subscriptions share one write.
    */
   propose(call: string, command: WriteCommand, heldMax?: number, attempt = 1): Observable<Answer> {
     const keys = keysOf(command) ?? []
