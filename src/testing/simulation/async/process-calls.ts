@@ -7,7 +7,10 @@ import type { NativeTasks, Owner } from './native-tasks.ts'
 import { realProcess } from './node-queues.ts'
 import { ioError } from './refused-io.ts'
 
-/** Thrown to unwind the stack after a simulated `process.exit`, which must not return. */
+/**
+ * Thrown to unwind the stack of a simulated process that has ended. For example, `process.exit`
+ * must not return.
+ */
 export const EXITED: Error = Object.freeze(new Error('the simulated process has exited'))
 
 const LISTENER_CALLS = `on once addListener prependListener prependOnceListener off removeListener

@@ -20,8 +20,9 @@ type Done = (error: null, value: unknown) => void
 /**
  * Replaces `Math.random` and the random functions of `crypto` with seeded ones.
  *
- * Each pair of process and calling file has its own sequence. So a package that keeps pregenerated
- * numbers between runs, as one in NestJS does, cannot shift the numbers of other code.
+ * Each pair of process and calling file name has its own sequence. So a package that keeps
+ * pregenerated numbers between runs, as one in NestJS does, cannot shift the numbers of files with
+ * other names.
  * @param ownerName returns a key for the seed and the current process
  */
 export function seedRandomSources(

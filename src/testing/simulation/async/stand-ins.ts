@@ -3,8 +3,8 @@
  *
  * The simulation overrides the cluster name of `createNode`. `dns` and `seeds` find all simulated
  * processes, and environment variables with secrets are not read. The process's initial node is
- * closed if the application calls `joinCluster`, or asks for settings that differ from the
- * simulation's.
+ * closed if the application calls `joinCluster`, or asks for supported settings that differ from
+ * the simulation's.
  */
 import { isUrl } from '../../../common/base/built-ins.ts'
 import { existsSync, readFileSync } from 'node:fs'
@@ -38,7 +38,10 @@ const WHEN_UNSET: LimitOptions = { connect: 'eager', maxStallMs: 0 }
  */
 const LIMITS = [...Object.keys(DEFAULT_LIMITS), 'callsAfterStall'] as readonly (keyof Limits)[]
 
-/** The node options that a simulation rejects, because they need a real network, time or files. */
+/**
+ * The node options that a simulation rejects, because they need a real network, time or files.
+ * `hardened` is checked separately.
+ */
 const REFUSED = [
   'transport',
   'environment',
@@ -155,7 +158,7 @@ function configOf(given: unknown): Config | undefined {
 }
 
 /**
- * Adds the limits and the `occasional` flags of the application's config to the simulated config.
+ * Adds the `LIMITS` and the `occasional` flags of the application's config to the simulated config.
  */
 function withSettings(simulated: Config, own: Config | undefined): Config {
   if (own === undefined) return simulated

@@ -121,8 +121,8 @@ class Pair {
       this.#unaccounted--
       return undefined
     }
-    // The envelope was already delivered. That is an error, unless the outcome is `unknown`, or the
-    // envelope is a reply that overtook others.
+    // The envelope was already delivered or dead-lettered. That is an error, unless the outcome is
+    // `unknown`, or the envelope is a reply that overtook others.
     return outcome === 'unknown' || this.#anomalies?.early.delete(msgId) === true
       ? undefined
       : 'was delivered, but also reported as a dead letter with the outcome "not-delivered"'

@@ -30,8 +30,8 @@ export interface Legend {
 export const SOME_VALUES: Rule = anyOf(AN_OBJECT, { expected: 'an array', accepts: Array.isArray })
 
 /**
- * Maximum number of marks that a report shows beyond the expected ones, in case a source is
- * endless.
+ * When a report cuts off a source that may be endless, it still shows this many marks beyond the
+ * expected ones.
  */
 export const EXTRA_MARKS_MAX = 5
 

@@ -100,7 +100,8 @@ export class PendingExpectations {
   }
 
   /**
-   * Throws for an unknown pid, because an expectation about a nonexistent node would always pass.
+   * Throws for an unknown pid, because an expectation of silence would always pass on a nonexistent
+   * node.
    */
   checkPid(pid: Pid): void {
     const { pids } = this.#host

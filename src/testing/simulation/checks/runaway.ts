@@ -57,7 +57,7 @@ export class Runaway {
 
   /**
    * Returns true if the count of envelopes and events is growing exponentially or is very large.
-   * Returns true at most once per doubling of that count.
+   * Checks only when that count has doubled, or first becomes very large.
    */
   isAt(events: number, envelopes: number, nowMs: number): boolean {
     const work = envelopes + events / EVENTS_PER_ENVELOPE

@@ -24,8 +24,8 @@ const STAGES_MIN = 20
 const READ_COUNTERS = new WeakMap<object, (by?: number) => void>()
 
 /**
- * Returns a function that a built-in check, such as `oneLeaderPerTerm`, calls to count each output
- * that it recognises.
+ * Returns a function that a built-in check, such as `oneLeaderPerTerm`, calls to count the outputs
+ * that give it something to check.
  */
 export function readCounterOf(trace: object): () => void {
   const countRead = READ_COUNTERS.get(trace) ?? ((): void => undefined)

@@ -151,9 +151,7 @@ interface InputMark {
   readonly notation: MarbleNotation | undefined
 }
 
-/**
- * Parses the action that a letter stands for, so that errors are thrown before the cluster runs.
- */
+/** Parses the action that a letter stands for, so that errors are thrown before any action runs. */
 function parseAction(
   { kind, pid, channel, letter, notation }: InputMark,
   testRun: TestRun,

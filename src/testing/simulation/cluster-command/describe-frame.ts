@@ -1,7 +1,9 @@
 /** Describes frames of the link protocol, as marble tests show them. */
 import type { SequenceRange, SessionReport, WireFrame } from '../../../node/protocol/wire/frames.ts'
 
-/** Describes a frame without its pids, because the marble diagram already shows them. */
+/**
+ * Describes a frame without its sender and receiver, because the marble diagram already shows them.
+ */
 export function describeFrame(frame: WireFrame): string {
   switch (frame.type) {
     case 'hello':
