@@ -39,9 +39,9 @@ export function pendingWrites(
     if (--count === 0) progress.next()
   }
   const subscribe = <T>(write: Observable<T>, subscriber: Subscriber<T>): void => {
-    // During a close, do not send a new write, so that it fails with `CLOSED` and has certainly had
-    // no effect. But send the write if an `update` from before the close is pending and a callback
-    // is running, because that callback may be awaiting the write.
+    // Once a close has reached the `writes` stage, do not send a new write, so that it fails with
+    // `CLOSED` and has certainly had no effect. But send the write if an `update` from before that
+    // stage is pending and a callback is running, because that callback may be awaiting the write.
     if (isClosing && (earlierUpdates === 0 || runningChanges.size === 0)) {
       const ended = access.ended.pipe(catchError(() => EMPTY))
       return lateGuard.subscribe(concat(ended, write), subscriber)

@@ -95,7 +95,8 @@ export class StoreClient extends KeyCalls implements Store {
     const work = (this.#work = workWithin(mailbox, options.scheduler))
     this.#leaseGuard = lateGuard(services?.late, () => this.#leases.isClosing)
     this.#setup = setup
-    // Subscribe first, so that `closing` emits before any job is aborted or any error is delivered.
+    // `closing` emits when `stopping` completes. Jobs may have been aborted by then, but the close
+    // has not delivered any error yet.
     const closing = new AsyncSubject<void>()
     work.stopping.subscribe(closing)
     this.closing = markedProperty('store.closing', this.#leaseGuard(inSubscriberContext(closing)))

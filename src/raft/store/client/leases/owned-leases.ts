@@ -93,7 +93,7 @@ interface OwnedLease {
   /** Whether the lease has its place in a lock's queue. `hasLock` is set once it holds the lock. */
   hasLease: boolean
   hasLock: boolean
-  /** Whether the job has started and not yet settled. */
+  /** Whether the job has been passed to `runJob` and has not yet settled. */
   isRunning: boolean
   /**
    * Set once the close has interrupted the call, as by aborting its job or its wait for the lock.

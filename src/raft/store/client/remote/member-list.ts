@@ -34,7 +34,7 @@ export class MemberList {
     return [...new Set([...this.#voters, ...this.#configured])]
   }
 
-  /** The leader according to the latest successful reply, unless it has failed since. */
+  /** The leader according to the latest call of `onAnswer`, unless it has failed since. */
   get leader(): Pid | undefined {
     return this.#leader ?? undefined
   }

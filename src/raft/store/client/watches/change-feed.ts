@@ -21,8 +21,8 @@ interface Watcher {
   readonly prefix: string
   readonly subscriber: Subscriber<ChangeBatch>
   /**
-   * The watcher's starting revision. Its position is this or its cohort's `next`, whichever is
-   * later.
+   * The watcher needs no change before this revision. Its position is this or its cohort's `next`,
+   * whichever is later.
    */
   first: Revision
   cohort?: Cohort
