@@ -7,8 +7,8 @@ import type { SimProcess } from '../cluster/sim-process.ts'
 import type { EnvelopeFaults } from './envelope-faults.ts'
 
 /**
- * Creates the gates that apply envelope faults in front of each inbox. As in a real network, a
- * delayed envelope survives a restart of its receiver, unless it is a reply.
+ * Creates the gates that apply envelope faults in front of the application's inboxes. As in a real
+ * network, a delayed envelope survives a restart of its receiver, unless it is a reply.
  */
 export class SimGates {
   readonly #faults: EnvelopeFaults

@@ -118,7 +118,7 @@ const LEGS = ['call', 'answer', 'callback']
 /** What a fault can do to a call of a fake. */
 export const CALL_ACTIONS: readonly string[] = ['fail', 'lose', 'delay', 'crash', 'pause']
 
-/** Returns whether `name` is valid as the name of a fake or its method in a fault. */
+/** Returns whether `name` is valid as the name of a fake or its method in a fault's text. */
 export function isCallName(name: unknown): boolean {
   return typeof name === 'string' && /^[^\s;()]+$/.test(name)
 }
@@ -150,7 +150,7 @@ export function unknownNode(pid: Pid, pids: readonly Pid[]): string {
   return `there is no node ${pid}: the nodes are ${pids.join(', ')}`
 }
 
-/** Returns the pids that a fault refers to. */
+/** Returns the pids that a fault refers to, or none if it has roles. */
 export function pidsOf(fault: Fault): readonly Pid[] {
   switch (fault.type) {
     case 'heal':

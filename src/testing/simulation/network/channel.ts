@@ -64,7 +64,7 @@ export class SimChannel {
     else this.#transmit(packet)
   }
 
-  /** Delivers a packet, unless `discard` was called after the packet was sent. */
+  /** Delivers or holds a packet, unless `discard` was called after the packet was sent. */
   arrive(packet: Packet, generation: number): void {
     if (generation !== this.#generation) return
     // Hold the packet if the path became blocked in transit: TCP would retransmit it later.
