@@ -1,5 +1,5 @@
 /**
- * Warns when a store outgrows the heap. All replicas hold the same data, so they would crash
+ * Warns before a store outgrows the heap. All replicas hold the same data, so they would crash
  * together.
  */
 import type { Warn } from '../client/shared/store-access.ts'

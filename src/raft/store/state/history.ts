@@ -88,7 +88,8 @@ export class History {
 
   /**
    * Skips from revision `next` to `first`, and appends `changes`, which start at `first`. The
-   * replicated part restarts empty after them, so only existing readers can read across the jump.
+   * replicated part restarts empty after them, so the jump stays readable only while this replica
+   * retains it for its readers.
    */
   jump(next: Revision, first: Revision, changes: readonly StoreRecord[]): void {
     const gap = first > next ? [new StoreRecord(GAP_KEY, next, next, undefined, first)] : []

@@ -164,9 +164,9 @@ export type StoreResult =
   TransactResult | LeaseId | { readonly maxLeaseMs: number } | boolean | null
 
 /**
- * Returns the keys that a transaction may write, so that it is held back until earlier writes to
- * those keys are answered. Grants and plain renewals get `undefined`, which lets them overtake held
- * commands. Other commands get an empty list, and wait behind held commands.
+ * Returns the keys that a transaction may write, so that `KeySequencer` can keep the writes to each
+ * key in order. Grants and plain renewals get `undefined`, which lets them overtake held commands.
+ * Other commands get an empty list, and wait behind held commands.
  */
 export function keysOf(command: StoreCommand): readonly string[] | undefined {
   if (command.type === 'transact') {

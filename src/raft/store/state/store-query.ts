@@ -64,7 +64,7 @@ export function readPage(
 /**
  * Reads the changes under `prefixes` from revision `first` on. Returns undefined if some may be
  * missing from the history. A command's changes are split across batches only if they alone exceed
- * a batch.
+ * a batch, or if their `begin` is unknown.
  */
 export function readChanges(
   { history, revision }: { readonly history: History; readonly revision: Revision },

@@ -1,4 +1,4 @@
-/** Delays a write until all watches that were subscribed to earlier know their first revision. */
+/** Delays a write until each earlier subscription to `watch` knows its first revision. */
 import { Observable } from 'rxjs'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 
