@@ -42,7 +42,7 @@ export interface ConnectionHost extends Medium {
   /** Observes every frame that a process sends, and every connection attempt (without `frame`). */
   readonly tap: ((from: Pid, to: Pid, frame?: Frame) => void) | undefined
   listenerAt(endpoint: string): SimListener | undefined
-  /** Returns N for an endpoint on the host `node-N`, and 0 for any other endpoint. */
+  /** Returns N for the endpoint `tcp://node-N:port`. Otherwise returns 0, which no process has. */
   pidOf(endpoint: string): Pid
   remove(connection: SimConnection): void
 }
@@ -50,9 +50,9 @@ export interface ConnectionHost extends Medium {
 /**
  * A connection: `dialing` until the listener accepts it, then `open`, then `closed`.
  *
- * When one end closes it, the other end is notified after all frames that were sent before. When it
- * is severed, both ends are notified as soon as their processes run, and frames on the wire are
- * lost.
+ * When one end closes it, the notice to the other end queues behind the frames in transit, unless a
+ * fault reorders them. When it is severed, both ends are notified as soon as their processes run,
+ * and frames on the wire are lost.
  */
 export class SimConnection implements Connection {
   readonly id: ConnectionId

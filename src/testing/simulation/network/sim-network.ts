@@ -13,7 +13,7 @@ import {
 } from './sim-connection.ts'
 
 /**
- * A connection breaks if it is silent for this long after it is blocked or its process is paused,
+ * A connection breaks if it is silent for this long while it is blocked or its process is paused,
  * as it would with ZMTP heartbeats.
  */
 const SILENCE_TIMEOUT_MS = 6_000

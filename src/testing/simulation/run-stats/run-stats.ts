@@ -80,8 +80,8 @@ export class RunStats implements HandlerObserver {
   }
 
   /**
-   * Records a mistake that is invisible to the application, so even a standalone simulation warns
-   * about it.
+   * Records a mistake that the application and its test would easily miss, so even a standalone
+   * simulation warns about it.
    */
   noteHidden(mistake: ExploreWarning): void {
     if (this.#note(mistake)) this.#hidden.push(mistake)

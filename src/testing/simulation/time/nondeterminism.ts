@@ -84,8 +84,8 @@ const SOURCES: Readonly<Record<string, NondeterminismSource>> = {
 }
 
 /**
- * Reports every Promise, timer, channel and I/O that user code starts from now on, also through a
- * reference that was saved earlier.
+ * Reports the Promises, timers, channels and asynchronous I/O that user code starts from now on,
+ * also through a reference that was saved earlier.
  *
  * Resources that Node.js or `console` creates are ignored. Resources that RxJS creates are
  * attributed to its caller.
