@@ -42,7 +42,7 @@ export interface ConnectionHost extends Medium {
   /** Observes every frame that a process sends, and every connection attempt (without `frame`). */
   readonly tap: ((from: Pid, to: Pid, frame?: Frame) => void) | undefined
   listenerAt(endpoint: string): SimListener | undefined
-  /** Returns N for the endpoint `tcp://node-N:port`. Otherwise returns 0, which no process has. */
+  /** Returns N for the endpoint `tcp://node-N:port`, and 0 for any other endpoint. */
   pidOf(endpoint: string): Pid
   remove(connection: SimConnection): void
 }
