@@ -36,7 +36,8 @@ export interface SavedIdentity {
   readonly incarnations: readonly number[]
   readonly checkpoint: LogCheckpoint
   /**
-   * The first segment that is needed after the snapshot. Startup need not read earlier segments.
+   * All entries after the snapshot are in this segment or later ones, so startup need not read
+   * earlier segments.
    */
   readonly segment: number
   /**

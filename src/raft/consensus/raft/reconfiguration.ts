@@ -183,8 +183,9 @@ function isHeardForeign({ foreigners, tuning }: Raft, pid: Pid, nowMs: number): 
 }
 
 /**
- * Returns whether a replica has sent a message of a different group at least one election timeout
- * after `sinceMs`. An earlier message may come from a folder that the operator has just moved away.
+ * Returns whether a replica's latest message came from a different group, and arrived at least one
+ * election timeout after `sinceMs`. An earlier message may come from a folder that the operator has
+ * just moved away.
  */
 function isStillForeign({ foreigners, tuning }: Raft, pid: Pid, sinceMs = Infinity): boolean {
   return (foreigners.get(pid) ?? -Infinity) >= sinceMs + tuning.electionTimeoutMs

@@ -64,6 +64,7 @@ export class StoreServer {
 
   /**
    * Returns how many nodes watch through this replica, judging by their recent polls for changes.
+   * One poll serves all of a node's watches.
    */
   countWatching(): number {
     const sinceMs = this.#scheduler.now() - CHANGES_MS - ANSWER_MS
