@@ -224,8 +224,9 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
    * Adds a check over the trace: each value that the Observable emits is a violation. If time has
    * not passed yet, the trace begins with what the protocols did as they started.
    *
-   * An `EmptyError` from `first` or `throwIfEmpty()` causes only a hint, not a failure. To fail,
-   * give `throwIfEmpty` your own error. No fault stops the timers of a check.
+   * An `EmptyError` from `first` or `throwIfEmpty()` at the end of the trace causes only a hint,
+   * not a failure. To fail, give `throwIfEmpty` your own error. No fault stops the timers of a
+   * check.
    */
   check(
     name: string,
