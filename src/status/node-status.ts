@@ -13,7 +13,9 @@ import type { LockReport, ReplicaReport, ReplicaWarning } from '../raft/replicat
 /** How often a node reports its status. */
 export const STATUS_MS = 1_000
 
-/** The number of statuses for which envelopes must stay undelivered to count as a backlog. */
+/**
+ * Envelopes count as a backlog once they have stayed undelivered for this number of status reports.
+ */
 export const BACKLOG_REPORTS = 3
 
 /** The state of one link. A compact tuple, because there is one per pair of nodes. */

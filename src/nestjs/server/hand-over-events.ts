@@ -69,8 +69,8 @@ export function handOverEvents(
 }
 
 /**
- * Returns whether an event may be handed over. An event that was routed by its pattern must stay
- * while some instance lacks that pattern, as during a deploy.
+ * Returns whether an event may be handed over to another instance. An event that was routed by its
+ * pattern must stay here while some instance lacks that pattern, as during a deploy.
  */
 export function suitsAllInstances(watch: RouteWatch, service: string, text: string): boolean {
   const { pattern, subject } = parsePacket(text) as Packet

@@ -1,5 +1,6 @@
 /**
- * Servers announce their patterns in a presence, where a client without `service` looks them up.
+ * Servers announce their patterns through the presence API. A client that has no `service` option
+ * looks them up there.
  */
 import type { MessageHandler } from '@nestjs/microservices'
 import { Observable } from 'rxjs'

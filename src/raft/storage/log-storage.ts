@@ -87,8 +87,8 @@ class LogStorage implements Storage {
   /** Writes that wait until the identity file has been upgraded to the format that they need. */
   #held: LogWrite[] = []
   /**
-   * The last index of a snapshot that is ahead of the durable log. Compaction is repeated after
-   * each write until the log reaches it.
+   * The last index of a snapshot that is ahead of the durable log. Until the log reaches this
+   * index, each write is followed by a compaction, because the snapshot already covers its entries.
    */
   #coveredIndex: Index | undefined
   #shutdownState: ShutdownState | undefined

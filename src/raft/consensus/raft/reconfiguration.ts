@@ -205,8 +205,8 @@ function promote(membership: Membership): Membership | string {
 }
 
 /**
- * Tidies the membership after a step: forgets the disks of removed replicas, and of replicas that
- * are being replaced.
+ * Tidies the membership after a step: drops the recorded disk ids of removed replicas, and of
+ * replicas that are being replaced.
  */
 function settle(raft: Raft, changed: Membership | string, nowMs: number): Membership | string {
   if (typeof changed === 'string') return changed

@@ -26,7 +26,7 @@ const IN_PLACE =
   'its result only goes to the caller of propose, so change the state in place, as in ' +
   `${SYNCHRONOUS.initial}, ${SYNCHRONOUS.apply}`
 
-/** The checks of one replica. */
+/** Checks the callbacks of one replica's state machine for mistakes. */
 export class MachineForm {
   readonly #warn: (problem: string) => void
   readonly #asyncCallbacks = new Set<string>()

@@ -19,7 +19,7 @@ export interface LogRegion {
 
 const REGION_BYTES = 65_536
 
-/** The regions of a log, in ascending order of both first entry and place. */
+/** The regions of a log, sorted by their first entry, which is also their order on the disk. */
 export class LogIndex {
   /**
    * How often the log was truncated or the index cleared. A read that overlaps such a change may

@@ -20,8 +20,8 @@ import { hashNumber, hashSequence } from './digest.ts'
 
 /**
  * How long a lease without keys waits for the write that it was granted for. This equals the
- * default `maxLeaseMs`, so no lease ends early under that limit. Changing it requires a new store
- * version.
+ * default `maxLeaseMs`, so a lease ends early only if that limit was raised. Changing it requires a
+ * new store version.
  */
 export const EMPTY_LEASE_MS = 600_000
 

@@ -192,7 +192,8 @@ export class RunCoverage {
     else if (event.type === 'paused') this.#situations.add('pause')
     else if (event.type === 'timer') this.commanded(event.pid)
     else if (event.type === 'started' && !event.isReopened) {
-      // Count this as a restart unless it is a `late-start`. Other first starts precede the trace.
+      // Nodes normally start before the trace begins, so this is a restart unless it is a
+      // `late-start`.
       if (!this.#unstarted.delete(event.pid)) this.#situations.add('restart')
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {

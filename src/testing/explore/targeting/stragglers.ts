@@ -175,7 +175,8 @@ export function targetStragglers(
     faults.inject([{ type, pid: victim }], 0)
     // Restart after two network delays, when the victim's remaining messages have been held too.
     faults.inject([{ type: 'restart', pid: victim }], 2 * stepMs)
-    // Sometimes isolate the sender, which would otherwise remind the victim of its reply.
+    // Sometimes isolate the sender, from which the recovering victim could otherwise learn what it
+    // had replied before the crash.
     if (victim !== sender && oneOf(true, false)) isolate([sender], 0, roundMs)
   }
 

@@ -97,8 +97,8 @@ function styleAt(choice: number): (typeof STYLES)[number][1] | undefined {
 }
 
 /**
- * Yields the seeds from 1 on that have the same fault style as `seed`. The styles of `tactics.ts`
- * count as one.
+ * Yields, in ascending order, all seeds with the same fault style as `seed`. The styles in
+ * `tactics.ts` are treated as a single style.
  */
 export function* seedsLike(scenario: Scenario, seed: number): Generator<number, never> {
   const styleOf = (one: number): unknown =>

@@ -78,7 +78,8 @@ export class SimDisk {
   }
 
   /**
-   * Calls `end` after the latency of a sync. A stalled disk postpones that until the stall ends.
+   * Calls `end` after the latency of a sync. If the disk is stalled by then, the sync starts over
+   * when the stall ends.
    */
   afterSync(end: () => void): void {
     const endOrWait = (): void => {

@@ -9,7 +9,8 @@ export function toMicros(ms: number): number {
 }
 
 /**
- * Rounds `ms` up to a whole microsecond. If `ms` is later than `nowMs`, so is the result.
+ * Rounds `ms` up to a whole microsecond. The result is never earlier than `nowMs`, and it is later
+ * if `ms` is.
  *
  * Otherwise a timer could fire early. RxJS would then reschedule it for the remainder, at the same
  * instant, forever.

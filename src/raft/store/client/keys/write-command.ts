@@ -172,7 +172,10 @@ export function checkWriteOptions(
   }
 }
 
-/** Validates the options of `update`, and returns `ttlMs`. Ignores the index that `map` passes. */
+/**
+ * Validates the options of `update`, and returns `ttlMs`. Ignores a number, which is the index that
+ * `map` passes as a further argument.
+ */
 export function updateTtlOf(setup: WriteSetup, options: unknown): number | undefined {
   if (!isObject(options)) return undefined
   checkWriteOptions(setup, 'update', 'options', options, ['ttlMs'])

@@ -110,7 +110,7 @@ interface OwnedLeaseHooks {
   readonly onStopped?: () => void
 }
 
-/** The hooks through which the `waitMs` timeout follows the wait for a lock. */
+/** The hooks that report the progress of a wait for a lock to the `waitMs` timeout. */
 interface LimitedWait extends Pick<OwnedLeaseHooks, 'onBegun'> {
   readonly queued: Subject<LeaseId>
   readonly waited: Subject<void>

@@ -6,7 +6,10 @@ export type AnyFunction = (...args: unknown[]) => unknown
 
 /** Hooks that replace functions and special objects while a value is copied. */
 export interface Crossing {
-  /** Returns the replacement for a function. If it is an object's field, it is `holder[key]`. */
+  /**
+   * Returns the replacement for a function. If the function is an object's field, it is
+   * `holder[key]`.
+   */
   function(value: AnyFunction, holder: object | undefined, key: string | undefined): unknown
   /** Returns the replacement for an object, or undefined to copy the object as usual. */
   object(value: object): unknown
