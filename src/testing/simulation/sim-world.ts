@@ -553,12 +553,16 @@ export class SimWorld implements World {
     this.envelopes.stop()
     applyFault(this, { type: 'heal' })
     for (const pid of this.pids) this.cluster.resume(pid)
+    const closingSinceMs = new Map(instances.map(([pid, { process }]) => [pid, process.nowMs]))
     this.runUntil(() => this.cluster.closed, CLOSE_TIMEOUT_MS)
     this.cluster.audit()
     for (const [pid, instance] of instances) {
-      // Skip a node whose own `closeTimeoutMs` has not passed, since envelopes may still be queued.
-      const mayBeClosing = instance.config.closeTimeoutMs > CLOSE_TIMEOUT_MS
-      if (instance.phase === 'closed' || !mayBeClosing) this.cluster.checkAccounted(pid, instance)
+      // Skip a node whose `closeTimeoutMs` has not passed on its own clock, because it may still
+      // have queued envelopes.
+      const { process, config, phase } = instance
+      const closingMs = process.nowMs - (closingSinceMs.get(pid) as number)
+      const isDraining = process.alive && phase !== 'closed' && closingMs < config.closeTimeoutMs
+      if (!isDraining) this.cluster.checkAccounted(pid, instance)
     }
     // Run due timers, because RxJS rethrows the errors of subscribers in a timer.
     this.run(0)
