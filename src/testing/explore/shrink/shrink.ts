@@ -217,7 +217,7 @@ class Shrinker {
     const isEventual = found.run.awaitedSinceMs !== undefined
     const original = yield* this.#healedEarly(found, foundPlan)
     const plan = isEventual ? original.run.plan : foundPlan
-    // If the check may depend on liveness or the final state, `isFair` compares every candidate with
+    // If the check may depend on liveness or the final state, `isFair` compares each candidate with
     // this run. Clear the cache, because its results were not compared.
     if (this.#scenario.async === true || original.run.isComplete || isEventual) {
       const isFinal = isEventual || original.violation.atMs >= (plan.healedMs ?? Infinity)

@@ -13,7 +13,7 @@ export function inThisContext(work: () => void): () => void {
 /** The number of chained `setImmediate` calls that take no virtual time. */
 const FREE_TURNS = 1_000
 /**
- * Beyond `FREE_TURNS`, each chained immediate takes virtual time: from 1 µs up to 1 ms, doubling at
+ * Beyond `FREE_TURNS`, each chained immediate takes virtual time, from 1 µs up to 1 ms, doubling at
  * this interval.
  */
 const TURNS_PER_DOUBLING = 2_000
