@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { X509Certificate, createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, normalize, resolve } from 'node:path'
 import { isDeepStrictEqual, promisify } from 'node:util'
@@ -14,7 +14,7 @@ import type { Pid } from '../common/model/pid.ts'
 import type { TLS_FILES, TlsConfig } from '../common/model/tls.ts'
 import { CommandError, replaceFile } from './errors.ts'
 import { portablePath } from './invocation.ts'
-import { ignoreSecrets, writeSecret } from './key-files.ts'
+import { createKeyDirectory, ignoreSecrets, writeSecret } from './key-files.ts'
 
 /**
  * The file that lists issued pids, one per line. Its name must not match `node-*`, which a renewal
@@ -166,7 +166,7 @@ export async function createCertificates(
         'remove it, or use a different directory',
     )
   }
-  await mkdir(directory, { recursive: true, mode: 0o700 })
+  await createKeyDirectory(directory)
   try {
     for (const order of orders) await createCertificate(order)
     await use?.()

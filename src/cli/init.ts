@@ -1,7 +1,13 @@
 /** `rx-cluster init`: writes the config of a new cluster, and prints how to start its nodes. */
 import { Command } from 'commander'
 import { CommandError, replaceFile } from './errors.ts'
-import { createKeyFiles, ignoreSecrets, keyFileOf, writeSecret } from './key-files.ts'
+import {
+  createKeyDirectory,
+  createKeyFiles,
+  ignoreSecrets,
+  keyFileOf,
+  writeSecret,
+} from './key-files.ts'
 import { integerParser } from './numbers.ts'
 import { isIP, isIPv6 } from 'node:net'
 import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../common/model/endpoint.ts'
@@ -10,7 +16,7 @@ import { EXIT_HELP } from './exit-codes.ts'
 import type { ConfigInput, ListConfig, MemberConfig } from '../node/config/config-input.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { existsSync } from 'node:fs'
-import { mkdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative } from 'node:path'
 import { decodeConfig } from '../node/config/decode-config.ts'
 import { readConfig, readConfigJson } from '../node/config/read-config.ts'
@@ -308,7 +314,7 @@ function secretFileOf(
 
 /** Writes a new cluster secret, and calls `use`. Removes the secret if `use` fails. */
 async function createSecret(file: string, use: () => Promise<void>): Promise<void> {
-  await mkdir(dirname(file), { recursive: true, mode: 0o700 })
+  await createKeyDirectory(dirname(file))
   await writeSecret(file, generateClusterSecret())
   try {
     await use()

@@ -19,6 +19,13 @@ export function keyFileOf(directory: string, pid: Pid): string {
   return portablePath(join(directory, `node-${pid}.key`))
 }
 
+/** Creates a directory for secrets that only its owner can open, unless the directory exists. */
+export async function createKeyDirectory(directory: string): Promise<void> {
+  await mkdir(directory, { recursive: true, mode: DIRECTORY_MODE }).catch((cause: Error) => {
+    throw new CommandError(`cannot create the directory ${directory}: ${cause.message}`, { cause })
+  })
+}
+
 /** Writes a secret that only its owner can read. Never overwrites a file. */
 export async function writeSecret(path: string, secret: string): Promise<void> {
   try {
@@ -28,7 +35,9 @@ export async function writeSecret(path: string, secret: string): Promise<void> {
       const reason = (error as Error).message
       throw new CommandError(`cannot write ${path}: ${reason}`, { cause: error })
     }
-    const kind = (await stat(path)).isDirectory() ? 'a directory' : 'a file'
+    // `stat` fails for a dangling symbolic link, which counts as a file.
+    const found = await stat(path).catch(() => undefined)
+    const kind = found?.isDirectory() ? 'a directory' : 'a file'
     const advice = 'choose a different path'
     const message = `${path} already exists as ${kind} and will not be overwritten: ${advice}`
     throw new CommandError(message, { cause: error })
@@ -52,7 +61,7 @@ export async function createKeyFiles(
   directory: string,
   use: (publicKeys: ReadonlyMap<Pid, string>) => Promise<void>,
 ): Promise<void> {
-  await mkdir(directory, { recursive: true, mode: DIRECTORY_MODE })
+  await createKeyDirectory(directory)
   const publicKeys = new Map<Pid, string>()
   const written: string[] = []
   try {
