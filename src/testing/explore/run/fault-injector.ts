@@ -75,7 +75,8 @@ export class FaultInjector implements Search {
         world.inject(fault)
         return
       case 'heal':
-        if (this.#isFaulty || this.#smallDisks.size > 0) world.inject(fault)
+        if (!this.#isFaulty) return
+        world.inject(fault)
         this.#isFaulty = false
         this.#smallDisks.clear()
         return
@@ -106,6 +107,8 @@ export class FaultInjector implements Search {
   healAll({ down = [], isCutOff }: Plan): void {
     this.#isHealed = true
     this.inject({ type: 'heal' })
+    // Remove the size limits of disks, in case the heal was skipped for lack of other faults.
+    for (const pid of this.#smallDisks) this.inject({ type: 'disk', pid, action: 'room' })
     const { pids } = this.#world
     if (!isCutOff) for (const pid of down) this.#gone.add(pid)
     for (const pid of pids) {

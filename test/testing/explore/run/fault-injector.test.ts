@@ -27,8 +27,12 @@ it.each(['full', 'size 1000'])(
   },
 )
 
-it('adds no heal to the trace of a plan whose `disk size` has ended', async () => {
-  const trace = await traceOf('100 disk 1 size 1000; 200 disk 1 room')
-  const faults = trace.flatMap((event) => (event.type === 'fault' ? event.fault : []))
-  expect(faults).toEqual(['disk 1 size 1000', 'disk 1 room'])
+it.each([
+  ['200 disk 1 room', ['200 disk 1 room']],
+  ['200 heal', ['500 disk 1 room']],
+  ['200 disk 1 full', ['200 disk 1 full', '500 heal']],
+])('ends `disk size` once, and adds no heal, in a plan with `%s`', async (more, later) => {
+  const trace = await traceOf(`100 disk 1 size 1000; ${more}`)
+  const faults = trace.flatMap((one) => (one.type === 'fault' ? `${one.atMs} ${one.fault}` : []))
+  expect(faults).toEqual(['100 disk 1 size 1000', ...later])
 })
