@@ -557,12 +557,12 @@ export class SimWorld implements World {
     this.runUntil(() => this.cluster.closed, CLOSE_TIMEOUT_MS)
     this.cluster.audit()
     for (const [pid, instance] of instances) {
-      // Skip a node whose `closeTimeoutMs` has not passed on its own clock, because it may still
-      // have queued envelopes.
+      // Check a node only if it has closed, or should have by its own clock. Any other node may
+      // still have queued envelopes, or has lost them in a crash.
       const { process, config, phase } = instance
       const closingMs = process.nowMs - (closingSinceMs.get(pid) as number)
-      const isDraining = process.alive && phase !== 'closed' && closingMs < config.closeTimeoutMs
-      if (!isDraining) this.cluster.checkAccounted(pid, instance)
+      const isOverdue = process.alive && !process.paused && closingMs >= config.closeTimeoutMs
+      if (phase === 'closed' || isOverdue) this.cluster.checkAccounted(pid, instance)
     }
     // Run due timers, because RxJS rethrows the errors of subscribers in a timer.
     this.run(0)

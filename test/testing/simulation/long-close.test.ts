@@ -1,6 +1,7 @@
 /** The end of a run whose nodes may take longer to close than the simulation waits. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { simulate } from '../../../src/testing.ts'
+import { DeliveryCheck } from '../../../src/testing/simulation/checks/delivery-check.ts'
 
 it.each([
   [5_000, 1],
@@ -24,3 +25,24 @@ it.each([
     expect(run).not.toThrow()
   },
 )
+
+it.each([
+  ['crash 1', 5_000],
+  ['crash 1', 60_000],
+  ['pause 1', 5_000],
+  ['pause 1', 60_000],
+])('simulate passes if `%s` hits a node that closes with a closeTimeoutMs of %i', (fault, ms) => {
+  const run = () =>
+    simulate({ peers: 2, connected: true, limits: { closeTimeoutMs: ms } }, (world) => {
+      world.crash(2)
+      world.as(1, (node) => node.outbox.next({ pid: 2, msg: 'a' }))
+      world.at(world.nowMs + 1_000, () => world.inject(fault))
+    })
+  expect(run).not.toThrow()
+})
+
+it('simulate still fails if a closed node has lost an envelope without a dead letter', () => {
+  const lost = vi.spyOn(DeliveryCheck.prototype, 'unaccounted').mockReturnValue([[2, 1]])
+  onTestFinished(() => lost.mockRestore())
+  expect(() => simulate({ peers: 2 }, () => undefined)).toThrow('nothing unaccounted')
+})
