@@ -11,7 +11,7 @@
  *            previousTerm u64   of the entry before the first block; 0 without blocks
  *            lastTerm     u64   ┐ the last entry of the log after this write
  *            lastIndex    u64   ┘
- *            recoverTerm  u64   ┐ what a recovering replica may have acknowledged; otherwise 0
+ *            recoverTerm  u64   ┐ what may have been acknowledged; 0 unless recovering
  *            recoverIndex u64   ┘
  *            bodyBytes    u32
  *            bodyChecksum u32

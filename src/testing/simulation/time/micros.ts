@@ -9,11 +9,11 @@ export function toMicros(ms: number): number {
 }
 
 /**
- * Rounds `ms` up to a whole microsecond. The result is never earlier than `nowMs`, and it is later
- * if `ms` is.
+ * Rounds `ms` up to a whole microsecond. The result is never before `nowMs`. If `ms` is after
+ * `nowMs`, so is the result.
  *
- * Otherwise a timer could fire early. RxJS would then reschedule it for the remainder, at the same
- * instant, forever.
+ * Rounding down could fire a timer early. RxJS would then reschedule it for the remainder, at the
+ * same instant, forever.
  */
 export function atOrAfter(ms: number, nowMs: number): number {
   if (ms <= nowMs) return nowMs
