@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { simulate } from '../../../src/testing.ts'
 import { DeliveryCheck } from '../../../src/testing/simulation/checks/delivery-check.ts'
+import { allowWarnings } from '../../warnings.ts'
 
 it.each([
   [5_000, 1],
@@ -27,16 +28,18 @@ it.each([
 )
 
 it.each([
-  ['crash 1', 5_000],
-  ['crash 1', 60_000],
-  ['pause 1', 5_000],
-  ['pause 1', 60_000],
-])('simulate passes if `%s` hits a node that closes with a closeTimeoutMs of %i', (fault, ms) => {
+  ['crash', 5_000],
+  ['crash', 60_000],
+  ['pause', 5_000],
+  ['pause', 60_000],
+] as const)('simulate passes after a %s during a close with a closeTimeoutMs of %i', (type, ms) => {
+  // The fault comes after the test's body on purpose, while the nodes close.
+  allowWarnings(/the run ended too early/)
+  const network = [{ atMs: 1_000, fault: { type, pid: 1 } }]
   const run = () =>
-    simulate({ peers: 2, connected: true, limits: { closeTimeoutMs: ms } }, (world) => {
+    simulate({ peers: 2, connected: true, limits: { closeTimeoutMs: ms }, network }, (world) => {
       world.crash(2)
       world.as(1, (node) => node.outbox.next({ pid: 2, msg: 'a' }))
-      world.at(world.nowMs + 1_000, () => world.inject(fault))
     })
   expect(run).not.toThrow()
 })
