@@ -23,6 +23,11 @@ import { isOverloaded, isStale } from '../shedding/shedding.ts'
  * one found.
  */
 const FIRST_SYNC_MS_MAX = 1_000
+/**
+ * How long a closing node waits before it repeats a call that its own handler has refused. It is
+ * the shortest delay of a timer, so that the close takes no longer than necessary.
+ */
+const OWN_RETRY_MS = 1
 
 /** What the router uses to send calls and to fail them. */
 export interface CallSender {
@@ -70,6 +75,8 @@ export class Router implements RecordIndex {
   readonly #ownOffers = new Map<number, () => void>()
   /** The providers of each service before this node's last long stall. */
   readonly #formerProviders = new Map<string, readonly Pid[]>()
+  /** The services whose local handler has just refused a call from this closing node. */
+  readonly #refusingOwn = new Set<string>()
   readonly #following = new Subscription()
   #lastSerial = 0
   #hasJustWoken = false
@@ -127,7 +134,11 @@ export class Router implements RecordIndex {
     this.#connecting.delete(call)
     this.#schedule()
     const { placement } = call
-    if (placement === undefined) return
+    if (placement === undefined) {
+      // A refused call without a placement went to this node's own handler during a close.
+      if (outcome === 'full' || outcome === 'refused') this.#pauseOwn(call.setup.service.wire)
+      return
+    }
     const { offer } = placement
     call.placement = undefined
     placement.stopFollowing?.()
@@ -258,6 +269,10 @@ export class Router implements RecordIndex {
         code,
         `could not reach peer ${pid} for ${service} ${within}: ${reason}`,
       )
+    }
+    if (balancer === undefined && this.#refusingOwn.has(id.wire)) {
+      const problem = `its handler of ${service} had no free slot ${within}`
+      return new ClusterError('REQUEST_TIMEOUT', `this node is closing, and ${problem}`)
     }
     const full = this.#describeFull(balancer)
     if (full !== undefined && !this.#hasOffers(id.wire)) {
@@ -476,6 +491,19 @@ export class Router implements RecordIndex {
     this.#mesh.environment.scheduler.schedule(() => this.#resume(offer), PENALTY_MS)
   }
 
+  /**
+   * Briefly pauses the calls that a closing node sends to its own handler of a service. The node
+   * has withdrawn its offer, so nothing else would keep it from repeating a refused call in a loop.
+   */
+  #pauseOwn(name: string): void {
+    if (this.#refusingOwn.has(name)) return
+    this.#refusingOwn.add(name)
+    this.#mesh.environment.scheduler.schedule(() => {
+      this.#refusingOwn.delete(name)
+      this.retryAll()
+    }, OWN_RETRY_MS)
+  }
+
   #resume(offer: Offer): void {
     offer.isRefusing = false
     this.retryAll()
@@ -489,6 +517,7 @@ export class Router implements RecordIndex {
     if (!this.#hasOffers(name)) return false
     const balancer = this.#balancers.get(name)
     if (balancer === undefined) {
+      if (this.#refusingOwn.has(name)) return false
       return this.#sender.drainsOwn(name) && this.#tryPid(call, this.#mesh.pid)
     }
     const nowMs = this.#mesh.environment.monotonicMs()
