@@ -30,7 +30,7 @@
  */
 import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
 import { forkJoin, from, ignoreElements, merge, mergeMap, race, startWith } from 'rxjs'
-import { EMPTY, last, take, takeUntil, tap } from 'rxjs'
+import { EMPTY, first, last, repeat, take, takeUntil, tap } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import type { FlowPeer } from '../association/flow-peer.ts'
@@ -148,7 +148,7 @@ export class PeerRejoin {
   }
 
   #catchUp(association: Association, { wasAlone }: LostProcess): Observable<unknown> {
-    const { mesh, directory, offlineQueues } = this.#context.flow
+    const { mesh, directory } = this.#context.flow
     const { reachablePeers: named = [], wasFrozen = false } = association.greeting ?? {}
     // Wait only for the nodes that the peer reports as reachable. Waiting for a dead node would
     // prolong the time in which a key has two owners.
@@ -177,8 +177,7 @@ export class PeerRejoin {
     // writing this node's keys.
     const offering = defer(() => {
       directory.showOffers(association)
-      const confirmed = this.#confirmedBy(isOfOtherSide)
-      return merge(confirmed, this.#admitReplayOfSplit(association)).pipe(take(1))
+      return this.#confirmedBy(isOfOtherSide)
     })
     const answered = new Subject<void>()
     const fetch = this.#fetch(association).pipe(tap({ complete: () => answered.next() }))
@@ -193,25 +192,31 @@ export class PeerRejoin {
       tap(
         () =>
           reachablePeers.some((pid) => mesh.lostProcesses.all.has(pid)) &&
-          offlineQueues?.replays.admit(association),
+          this.#admitReplay(association),
       ),
       mergeMap(() => this.#serveEarly(association, reachablePeers)),
     )
     return concat(merge(early, fetching.pipe(last())).pipe(take(1)), offering).pipe(
-      takeUntil(this.#limits(association)),
+      takeUntil(merge(this.#limits(association), this.#admitReplayOfSplit(association))),
     )
   }
 
   /**
-   * After a split, lets a peer start its replay once all reachable returning peers have confirmed
-   * this node's records. An earlier replay would delay those confirmations on a slow link. Any
-   * other node gets only `PAUSE_MS` to confirm, because it may have stalled, and the peer's live
-   * messages queue behind the replay. A stalled node can still delay the fetch before this step.
+   * After a split (a partition in which both nodes still reached other peers), lets the replays to
+   * and from a peer start before the catch-up has ended. It checks every `PAUSE_MS` whether a
+   * returning peer is still answering a fetch, which a replay would delay on a slow link. If none
+   * is, the catch-up may be waiting for another node that has stalled. Live messages queue behind
+   * the replays, and must not wait for that node. The result never emits.
    */
   #admitReplayOfSplit(association: Association): Observable<never> {
     if (!association.hasResumedSplit) return EMPTY
-    return this.#confirmedBy((pid) => pid === association.pid).pipe(
-      tap(() => this.#context.flow.offlineQueues?.replays.admit(association)),
+    const { flow, openFetches } = this.#context
+    const isBack = (pid: Pid): boolean => {
+      const peer = flow.mesh.peers.get(pid)
+      return peer?.association?.isReturning === true && !peer.isAway
+    }
+    return this.#poll(() => !openFetches.pids.some(isBack)).pipe(
+      tap(() => this.#admitReplay(association)),
       ignoreElements(),
     )
   }
@@ -327,7 +332,24 @@ export class PeerRejoin {
 
   #welcome(association: Association): void {
     this.#context.flow.providers.gate.welcome(association)
-    this.#context.flow.offlineQueues?.replays.admit(association)
+    this.#admitReplay(association)
+  }
+
+  /**
+   * Lets a peer start the replay that it was asked to delay. After a split, this first waits for an
+   * open fetch from a closing peer. Such a peer has stopped retaining its topics, so the catch-up
+   * does not wait for it, but its answer may be the only copy of its writes.
+   */
+  #admitReplay(association: Association): void {
+    const { flow, openFetches, lifetime } = this.#context
+    const { pid, hasResumedSplit } = association
+    const admit = (): void => flow.offlineQueues?.replays.admit(association)
+    const isHandingOver = (): boolean =>
+      openFetches.pids.includes(pid) &&
+      ![...this.#topics.values()].some(({ keepers }) => keepers.has(pid))
+    if (hasResumedSplit && isHandingOver())
+      lifetime.add(this.#poll(() => !isHandingOver()).subscribe(admit))
+    else admit()
   }
 
   #endFetch(association: Association): void {
@@ -356,6 +378,11 @@ export class PeerRejoin {
       mesh.clock.after(CATCH_UP_MS).pipe(tap(offerUniqueServices), ignoreElements()),
       mesh.clock.after(HIDE_MS).pipe(tap(warn)),
     )
+  }
+
+  /** Checks a condition every `PAUSE_MS`, and emits once when it holds. */
+  #poll(holds: () => boolean): Observable<unknown> {
+    return this.#context.flow.mesh.clock.after(PAUSE_MS).pipe(repeat(), first(holds))
   }
 
   #when(holds: () => boolean): Observable<unknown> {

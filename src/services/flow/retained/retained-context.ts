@@ -6,6 +6,7 @@ import type { Flow } from '../flow.ts'
 import type { Backlog } from '../topics/backlog.ts'
 import type { Handover } from './closing/handover.ts'
 import type { Bypass } from './feeds/bypass.ts'
+import type { OpenFetches } from './fetching/open-fetches.ts'
 
 /**
  * The facilities that all retained topics of a node share, such as its clocks and a single backlog.
@@ -17,6 +18,7 @@ export interface RetainedContext {
   readonly bypass: Bypass
   readonly handover: Handover
   readonly wakeUp: WakeUp
+  readonly openFetches: OpenFetches
   /** Ends when the node closes. */
   readonly lifetime: Subscription
   /**

@@ -30,6 +30,7 @@ import {
   entriesOfAll,
   sumsIn,
 } from './fetching/fetch.ts'
+import { OpenFetches } from './fetching/open-fetches.ts'
 import { queuedSince } from './fetching/under-way.ts'
 import type { RetainedContext } from './retained-context.ts'
 
@@ -44,6 +45,7 @@ class RetainedTopics implements RetainedContext, Emitter, Feature {
   readonly bypass: Bypass
   readonly handover: Handover
   readonly wakeUp: WakeUp
+  readonly openFetches = new OpenFetches()
   readonly lifetime = new Subscription()
   readonly unreached: BehaviorSubject<readonly string[]>
   clock = 0

@@ -110,6 +110,15 @@ export class OfflineQueues implements Feature {
       this.#end(pid)
       if (resumedRef !== undefined) this.#returns.next(mesh.clock.runningMs)
     }
+    // After a split, this node delays its own replay until it lets the peer start replaying. Start
+    // it in a later task, or it would share a packet with the `hold` message that tells the peer
+    // so, and delay that message on a slow link.
+    this.replays.admitted
+      .pipe(
+        filter(({ hasResumedSplit }) => hasResumedSplit),
+        observeOn(mesh.environment.scheduler),
+      )
+      .subscribe((association) => publishers.queueOf(association)?.caughtUp())
   }
 
   /**
@@ -294,7 +303,8 @@ export class OfflineQueues implements Feature {
     this.#publishers.keep(association, queue, listeners)
     this.replays.expect(association)
     queue.resume(association, heard, () => this.replays.delivered(association))
-    if (defersReplay === true && !this.#wasFrozen(association)) queue.holdReplay()
+    if (defersReplay === true && !this.#wasFrozen(association))
+      queue.holdReplay(this.replays.isDeferred(association))
     return true
   }
 

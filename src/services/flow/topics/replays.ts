@@ -14,6 +14,8 @@ export class Replays {
    * the log line that nothing was lost.
    */
   readonly complete = new Subject<Pid>()
+  /** Emits a peer's association (session) when this node stops asking it to delay its replay. */
+  readonly admitted = new Subject<Association>()
   /**
    * For each peer, how many of three events are still pending: the end of each of the two replays,
    * and the arrival of the peer's records, which may reveal a gap.
@@ -31,7 +33,14 @@ export class Replays {
 
   /** Lets a peer start the replay that it was asked to delay. */
   admit(association: Association): void {
-    if (this.#deferred.delete(association)) association.send([MESSAGE.hold, false])
+    if (!this.#deferred.delete(association)) return
+    association.send([MESSAGE.hold, false])
+    this.admitted.next(association)
+  }
+
+  /** Returns whether this node still asks a peer to delay its replay. */
+  isDeferred(association: Association): boolean {
+    return this.#deferred.has(association)
   }
 
   expect(association: Association): void {

@@ -103,7 +103,10 @@ export class TopicQueue implements OrderedWriter {
   readonly #shares = new Map<string, Share>()
   readonly #runs = new RingQueue<Run>()
   readonly #topicBufBytes: number
+  /** Whether the peer has asked this node to pause sending. */
   #isHeld = false
+  /** Whether this node pauses a replay until it has caught up on retained values itself. */
+  #awaitsCatchUp = false
   /**
    * Whether the peer's request to pause (`hold`) is firm, which means that even a closing node
    * obeys it.
@@ -126,7 +129,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   get queuedBytes(): number {
-    return this.#isHeld ? 0 : this.#queue.bytes
+    return this.#isPaused ? 0 : this.#queue.bytes
   }
 
   /**
@@ -180,7 +183,7 @@ export class TopicQueue implements OrderedWriter {
     }
     if (this.#dropped.size > 0) this.#queueDropped(topic)
     this.#enqueue(topic, cell)
-    if (this.#isHeld) this.written()
+    if (this.#isPaused) this.written()
     else this.#association.feed(this)
     return undefined
   }
@@ -229,23 +232,38 @@ export class TopicQueue implements OrderedWriter {
   sendRest(): void {
     this.#isClosing = true
     if (this.#isHeld) this.hold(true, this.#isFirm)
+    this.caughtUp()
   }
 
   /**
    * Pauses a replay until the peer asks for it, so that the peer can fetch retained values first.
    *
-   * A replay that fits in one packet is sent at once, to stay ahead of later calls. After a
-   * partition in which both nodes still reached other peers, even that is paused: both sides are
-   * serving calls, and on a slow link the replay would delay their fetch while they write from
-   * stale values.
+   * A replay that fits in one packet is sent at once, to stay ahead of later calls.
+   *
+   * A *split* is a partition in which both nodes still reached other peers. Both sides are serving
+   * calls after it, and write from stale values while a replay delays their fetches on a slow link.
+   * So even a small replay is paused, until the peer asks for it and `caughtUp` is called. A
+   * closing node sends a replay that fits in one packet at once, because waiting could lose the
+   * newer messages in the queue.
+   *
+   * @param isCatchingUp whether this node has yet to fetch the retained values of the peer's side
    */
-  holdReplay(): void {
-    const unheldBytesMax = this.#association.hasResumedSplit ? 0 : PACKET_BYTES
-    if (this.keptBytes > unheldBytesMax) this.hold(true, true)
+  holdReplay(isCatchingUp: boolean): void {
+    const { hasResumedSplit } = this.#association
+    if (this.keptBytes <= (hasResumedSplit ? 0 : PACKET_BYTES)) return
+    this.#awaitsCatchUp = hasResumedSplit && isCatchingUp && !this.#isClosing
+    this.hold(true, this.keptBytes > PACKET_BYTES)
+  }
+
+  /** Stops pausing a replay for this node's own catch-up. The peer's `hold` may still pause it. */
+  caughtUp(): void {
+    if (!this.#awaitsCatchUp) return
+    this.#awaitsCatchUp = false
+    this.written()
   }
 
   write(packet: PacketWriter): void {
-    if (this.#isHeld) return
+    if (this.#isPaused) return
     // Queue the pending drop counts now. Waiting for an empty queue could take forever if another
     // topic is busy.
     for (const topic of this.#dropped.keys())
@@ -254,7 +272,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   writeUpTo(packet: PacketWriter, position: number, isBehind: boolean): boolean {
-    if (this.#isHeld || isBehind) return true
+    if (this.#isPaused || isBehind) return true
     // Do not add large messages to a non-empty packet. The peer reads only whole packets, so they
     // would delay the existing content.
     if (packet.count === 0 || this.#bytesUpTo(position) <= PACKET_BYTES)
@@ -264,8 +282,8 @@ export class TopicQueue implements OrderedWriter {
 
   written(): void {
     const hasMore = this.#queue.length + this.#dropped.size > 0
-    this.#association.isHeld = hasMore && this.#isHeld
-    if (hasMore && !this.#isHeld) this.#association.schedule(this)
+    this.#association.isHeld = hasMore && this.#isPaused
+    if (hasMore && !this.#isPaused) this.#association.schedule(this)
   }
 
   /** Records that the peer's listeners have received `count` messages in total. */
@@ -345,6 +363,7 @@ export class TopicQueue implements OrderedWriter {
     this.#replayEnd = this.#queue.length > 0 ? Infinity : 0
     this.isQueued = false
     association.onAcknowledged = () => this.#trim()
+    this.#awaitsCatchUp = false
     this.hold(false)
     this.#onReplayed = onReplayed
     if (this.#replayEnd === 0) this.#endReplay()
@@ -352,6 +371,10 @@ export class TopicQueue implements OrderedWriter {
 
   warnOfDiscarded(reason: string): void {
     this.#mesh.losses.warnOfDiscarded(this.#association.pid, this.#undeliveredTopics, reason)
+  }
+
+  get #isPaused(): boolean {
+    return this.#isHeld || this.#awaitsCatchUp
   }
 
   get #undeliveredTopics(): string[] {
