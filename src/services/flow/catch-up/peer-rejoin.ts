@@ -27,6 +27,9 @@
  * delay all calls, and on a slow link they would time out although the interim owner could answer
  * them. Also, the first peer to return may be a gateway without the map, whose calls would start
  * before the values had arrived.
+ *
+ * The catch-up also decides when a peer may *replay* the topic messages that it has kept for this
+ * node (see `OfflineQueues`), because a replay would delay the fetch on a slow link.
  */
 import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
 import { forkJoin, from, ignoreElements, merge, mergeMap, race, startWith } from 'rxjs'
@@ -206,7 +209,8 @@ export class PeerRejoin {
    * and from a peer start before the catch-up has ended. It checks every `PAUSE_MS` whether a
    * returning peer is still answering a fetch, which a replay would delay on a slow link. If none
    * is, the catch-up may be waiting for another node that has stalled. Live messages queue behind
-   * the replays, and must not wait for that node. The result never emits.
+   * the replays, and should not wait for that node. A node that stalls while it is answering a
+   * fetch still delays them, for up to `CATCH_UP_MS`. The result never emits.
    */
   #admitReplayOfSplit(association: Association): Observable<never> {
     if (!association.hasResumedSplit) return EMPTY

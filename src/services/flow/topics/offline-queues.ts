@@ -111,8 +111,8 @@ export class OfflineQueues implements Feature {
       if (resumedRef !== undefined) this.#returns.next(mesh.clock.runningMs)
     }
     // After a split, this node delays its own replay until it lets the peer start replaying. Start
-    // it in a later task, or it would share a packet with the `hold` message that tells the peer
-    // so, and delay that message on a slow link.
+    // it in a later task, or it would share a packet with the message that releases the peer's
+    // replay (`hold` with false), and delay that message on a slow link.
     this.replays.admitted
       .pipe(
         filter(({ hasResumedSplit }) => hasResumedSplit),

@@ -105,7 +105,7 @@ export class TopicQueue implements OrderedWriter {
   readonly #topicBufBytes: number
   /** Whether the peer has asked this node to pause sending. */
   #isHeld = false
-  /** Whether this node pauses a replay until it has caught up on retained values itself. */
+  /** Whether this node pauses a replay for its own fetch of retained values, until `caughtUp`. */
   #awaitsCatchUp = false
   /**
    * Whether the peer's request to pause (`hold`) is firm, which means that even a closing node
@@ -246,7 +246,7 @@ export class TopicQueue implements OrderedWriter {
    * closing node sends a replay that fits in one packet at once, because waiting could lose the
    * newer messages in the queue.
    *
-   * @param isCatchingUp whether this node has yet to fetch the retained values of the peer's side
+   * @param isCatchingUp whether this node still delays the peer's replay to fetch retained values
    */
   holdReplay(isCatchingUp: boolean): void {
     const { hasResumedSplit } = this.#association
@@ -255,7 +255,10 @@ export class TopicQueue implements OrderedWriter {
     this.hold(true, this.keptBytes > PACKET_BYTES)
   }
 
-  /** Stops pausing a replay for this node's own catch-up. The peer's `hold` may still pause it. */
+  /**
+   * Stops pausing a replay for this node's own fetch of retained values. It is called when this
+   * node lets the peer replay, and when it closes. The peer's `hold` may still pause the replay.
+   */
   caughtUp(): void {
     if (!this.#awaitsCatchUp) return
     this.#awaitsCatchUp = false
