@@ -115,7 +115,7 @@ describe('check:behaviour', { timeout: 300_000 }, () => {
   it('runs each scenario on the latest release', async ({ skip }) => {
     const tree = tempFolder()
     const archive = join(tempFolder(), 'release.tar')
-    const git = spawnSync('git', ['archive', '--output', archive, LATEST_RELEASE], { cwd: ROOT })
+    const git = spawnSync('git', ['archive', '--output', archive, LATEST_RELEASE!], { cwd: ROOT })
     skip(git.status !== 0, 'the git history lacks the latest release')
     execFileSync('tar', ['-xf', archive, '-C', tree])
     const { report } = await compareWith(tree, '--seeds', '1')

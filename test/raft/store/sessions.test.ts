@@ -151,10 +151,10 @@ it(
     withGroup(RAISED, (group) => {
       group.call(5, (store) => store.put('old', 1, { ttlMs: WEEK_MS }))
       group.world.run(ELEVEN_MINUTES_MS)
-      const { lease } = group.call(5, (store) => store.get('old'))!
+      const lease = group.call(5, (store) => store.get('old'))!.lease!
       group.call(5, (store) => store.delete('old'))
       group.world.run(2_000)
-      group.call(5, (store) => store.put('new', 1, { lease }))
+      group.call(5, (store) => store.put('new', 1, { lease: { lease } }))
       expect(group.call(6, (store) => store.get('new'))).toMatchObject({ lease })
     }),
 )
