@@ -132,9 +132,9 @@ function exchangesOf(rx, node) {
     const { msg } = await firstValueFrom(request(node, target, requestOf(rx, name), sent, PATIENT))
     deepStrictEqual(msg, { msg: sent, pid: peer ?? msg.pid })
   }
-  /** @param {unknown} target @param {number} peer */
-  const read = async (target, peer) => {
-    const rows = observe(node, target, streamOf(rx, `rows-${peer}`), null, { demand: 8 })
+  /** @param {unknown} target @param {number} peer @param {{ timeoutMs?: number }} [options] */
+  const read = async (target, peer, options) => {
+    const rows = observe(node, target, streamOf(rx, `rows-${peer}`), null, { demand: 8, ...options })
     deepStrictEqual(await lastValueFrom(rows.pipe(toArray())), ROWS)
   }
   /** @param {Promise<unknown>} exchange @param {string} [code] with which it must fail */
@@ -171,7 +171,9 @@ function exchangesOf(rx, node) {
       ),
     'failing request': (peer) => unlessAbsent(ask(oneOf(), `failing-${peer}`), 'NO_ROW'),
     'stream from a pid': (peer) => unlessAbsent(read(peer, peer)),
-    'stream from a service': (peer) => unlessAbsent(read(oneOf(), peer)),
+    // This call must outlast a restart. Release 0.5.0 fails it with `OVERLOADED` if the provider
+    // returns just as the timeout ends.
+    'stream from a service': (peer) => unlessAbsent(read(oneOf(), peer, PATIENT)),
     'refused and cancelled stream': (peer) => {
       const endless = observe(node, peer, streamOf(rx, 'endless'), null)
       return unlessAbsent(lastValueFrom(merge(endless, endless)), 'OVERLOADED')
