@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { BehaviorSubject, defer, filter, firstValueFrom, retry } from 'rxjs'
-import { THIS_BUILD } from './releases.js'
+import { RETAIN_RELEASE, THIS_BUILD } from './releases.js'
 
 const { build, folder, pid, members, prefix, from, hasTraffic, retains, hasMaps, maxLeaseMs, isTooOld, writePauseMs } =
   JSON.parse(process.argv[2])
@@ -84,7 +84,13 @@ const writing = (async () => {
 })()
 
 const others = members.filter((member) => member !== pid)
-const traffic = await startTraffic?.(load, node, others, { retains, hasMaps, isFounder: build !== THIS_BUILD })
+const traffic = await startTraffic?.(load, node, others, {
+  retains,
+  hasMaps,
+  isFounder: build !== THIS_BUILD,
+  // Only release 0.5.0 has this bug, so every other build keeps the default timeout.
+  shedsLateCalls: build.endsWith(RETAIN_RELEASE),
+})
 
 /** @type {Record<string, () => unknown>} */
 const COMMANDS = {

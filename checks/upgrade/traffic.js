@@ -46,12 +46,13 @@ const isAnything = () => true
  * @param {(entry: string) => Promise<any>} load imports an entry point of the build
  * @param {import('rx-cluster').ClusterNode} node
  * @param {number[]} peers that run this too
- * @param {{ retains: boolean, hasMaps: boolean, isFounder: boolean }} options whether all builds have
- *   retained topics and `retainedMap`, and whether this process runs the release
+ * @param {{ retains: boolean, hasMaps: boolean, isFounder: boolean, shedsLateCalls: boolean }} options
+ *   whether all builds have retained topics and `retainedMap`, whether this process runs the release,
+ *   and whether it fails a call with `OVERLOADED` if the provider returns just before the timeout
  * @returns {Promise<{ missing: () => string[], forget: () => void, stop: () => Promise<void> }>}
  *   `missing` lists what has not succeeded since `forget`
  */
-export async function startTraffic(load, node, peers, { retains, hasMaps, isFounder }) {
+export async function startTraffic(load, node, peers, { retains, hasMaps, isFounder, shedsLateCalls }) {
   const rx = await load('index')
   const { pid } = node
   const seen = new Set()
@@ -63,7 +64,7 @@ export async function startTraffic(load, node, peers, { retains, hasMaps, isFoun
   const running = new Subscription()
   running.add(publishAndListen(rx, node, note))
   running.add(trackAndWatch(rx, node, note))
-  const exchanges = { ...exchangesOf(rx, node), ...nest.exchanges }
+  const exchanges = { ...exchangesOf(rx, node, shedsLateCalls), ...nest.exchanges }
   if (retains) Object.assign(exchanges, retainedExchanges(rx, node, running, isFounder))
   if (hasMaps) Object.assign(exchanges, mapExchanges(rx, node, running, isFounder))
   for (const peer of peers) {
@@ -120,10 +121,11 @@ function provide(rx, node) {
 /**
  * @param {any} rx
  * @param {import('rx-cluster').ClusterNode} node
+ * @param {boolean} shedsLateCalls whether a call must outlast a restart to avoid a false `OVERLOADED`
  * @returns {Record<string, (peer: number) => Promise<unknown>>} each resolves with false if it has
  *   to be tried again
  */
-function exchangesOf(rx, node) {
+function exchangesOf(rx, node, shedsLateCalls) {
   const { observe, oneOf, request } = rx
   let count = 0
   /** @param {unknown} target @param {string} name @param {number} [peer] who must answer */
@@ -171,9 +173,7 @@ function exchangesOf(rx, node) {
       ),
     'failing request': (peer) => unlessAbsent(ask(oneOf(), `failing-${peer}`), 'NO_ROW'),
     'stream from a pid': (peer) => unlessAbsent(read(peer, peer)),
-    // This call must outlast a restart. Release 0.5.0 fails it with `OVERLOADED` if the provider
-    // returns just as the timeout ends.
-    'stream from a service': (peer) => unlessAbsent(read(oneOf(), peer, PATIENT)),
+    'stream from a service': (peer) => unlessAbsent(read(oneOf(), peer, shedsLateCalls ? PATIENT : {})),
     'refused and cancelled stream': (peer) => {
       const endless = observe(node, peer, streamOf(rx, 'endless'), null)
       return unlessAbsent(lastValueFrom(merge(endless, endless)), 'OVERLOADED')
