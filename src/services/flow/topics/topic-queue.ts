@@ -257,7 +257,8 @@ export class TopicQueue implements OrderedWriter {
 
   /**
    * Stops pausing a replay for this node's own fetch of retained values. It is called when this
-   * node lets the peer replay, and when it closes. The peer's `hold` may still pause the replay.
+   * node lets the peer replay, and in the last stage of a close. The peer's `hold` may still pause
+   * the replay.
    */
   caughtUp(): void {
     if (!this.#awaitsCatchUp) return
