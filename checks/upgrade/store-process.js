@@ -88,7 +88,8 @@ const traffic = await startTraffic?.(load, node, others, {
   retains,
   hasMaps,
   isFounder: build !== THIS_BUILD,
-  // Only release 0.5.0 has this bug, so every other build keeps the default timeout.
+  // Only release 0.5.0 fails a call with `OVERLOADED` if its provider returns just before the
+  // timeout. Its processes therefore get a longer timeout for one stream call.
   shedsLateCalls: build.endsWith(RETAIN_RELEASE),
 })
 
