@@ -64,7 +64,7 @@ for (const stage of stages) printRow(stage.name, FIELDS.map((field) => Math.roun
 printRow('all', FIELDS.map((field) => Math.round(sum(field))))
 if (process.env['TEST_SCOPE'] === 'gate') {
   console.log(`The gate has left out the ${FULL_ONLY.length} slow files in .ci/full-only.js, all rolling upgrades but one,`)
-  console.log('and the examples and samples of earlier releases. To include them: .ci/run --full')
+  console.log('and the examples and samples of the previous release. To include them: .ci/run --full')
   console.log('The tests of the tools, and the other checks, are in: npm run check:release')
 }
 for (const { failed, rerun } of stages) if (failed > 0) console.log(`To run what has failed again: ${rerun}`)

@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade check builds earlier releases from the history.
+          # The upgrade check builds the previous release from the history.
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:

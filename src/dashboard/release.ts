@@ -1,4 +1,4 @@
 /** The version of this package. A bundled application has no `package.json` to read it from. */
 
 /** A test checks that this matches `package.json`. */
-export const RELEASE = '0.16.0'
+export const RELEASE = '0.17.0'

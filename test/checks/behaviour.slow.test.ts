@@ -12,7 +12,7 @@ import {
 import { basename, dirname, join } from 'node:path'
 import { describe, expect, it, vi } from 'vitest'
 import type { Report } from '../../checks/behaviour/report.js'
-import { LATEST_RELEASE } from '../../checks/upgrade/releases.js'
+import { PREVIOUS_RELEASE } from '../../checks/upgrade/releases.js'
 import { Program } from '../../harness/program.js'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { ROOT, filesBelow, read } from '../guards/sources.ts'
@@ -115,7 +115,7 @@ describe('check:behaviour', { timeout: 300_000 }, () => {
   it('runs each scenario on the latest release', async ({ skip }) => {
     const tree = tempFolder()
     const archive = join(tempFolder(), 'release.tar')
-    const git = spawnSync('git', ['archive', '--output', archive, LATEST_RELEASE!], { cwd: ROOT })
+    const git = spawnSync('git', ['archive', '--output', archive, PREVIOUS_RELEASE!], { cwd: ROOT })
     skip(git.status !== 0, 'the git history lacks the latest release')
     execFileSync('tar', ['-xf', archive, '-C', tree])
     const { report } = await compareWith(tree, '--seeds', '1')

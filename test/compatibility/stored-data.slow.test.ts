@@ -95,26 +95,12 @@ it.each(RELEASES)(
   },
 )
 
-it.each([
-  ['closed', 'b2c1d4b9'],
-  ['crashed', 'b2c1d4b9'],
-  ['closed', 'd9588a5a'],
-  ['closed', 'ac3601b0'],
-  ['crashed', 'd9588a5a'],
-  ['crashed', 'ac3601b0'],
-  ['closed', '171f40e8'],
-  ['crashed', '171f40e8'],
-  ['closed', '39af106a'],
-  ['crashed', '39af106a'],
-  ['closed', '01228765'],
-  ['crashed', '01228765'],
-  ['closed', 'db842b13'],
-  ['crashed', 'db842b13'],
-  ['closed', '689d1967'],
-  ['crashed', '689d1967'],
-  ['closed', 'd2afdd9e'],
-  ['crashed', 'd2afdd9e'],
-])('lets the keys in a %s folder of %s expire', async (name, release) => {
+it.each(
+  releasesSince('b2c1d4b9').flatMap((release) => [
+    ['closed', release],
+    ['crashed', release],
+  ]),
+)('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
   const [node, options] = await open('store', 1, [1])
@@ -127,11 +113,13 @@ it.each([
 })
 
 it.each([
-  ['closed', 0],
-  ['crashed', 2],
-])('ends only the marked empty leases in a %s folder of store version 4', async (name, held) => {
-  const { open, path } = await unpack('d2afdd9e')
-  execFileSync('tar', ['-xzf', fixture('store-4/sessions.tar.gz'), '-C', path])
+  ['closed', 'store-4', 0],
+  ['crashed', 'store-4', 2],
+  ['closed', 'd0e03ef6', 0],
+  ['crashed', 'd0e03ef6', 2],
+])('ends only the marked empty leases in a %s folder of store version 4 (%s)', async (name, source, held) => {
+  const { open, path } = await unpack('d0e03ef6')
+  execFileSync('tar', ['-xzf', fixture(`${source}/sessions.tar.gz`), '-C', path])
   const [node, options] = await open('store', 1, [1])
   const store = openStore(node, { ...options, storage: fileStorage(join(path, name)) })
   const replica = store.replica as StoreReplica
@@ -197,22 +185,8 @@ it.each(RELEASES.slice(1))('restores the backup of a replica of %s', async (rele
   expect(await first(replica.read(({ items }) => items))).toEqual([VALUES, 'tail', 'new'])
 })
 
-it.each([
-  ['9a43740', 1],
-  ['d40fa77c', 2],
-  ['b3f46108', 2],
-  ['cf52dfcf', 2],
-  ['3d6b6cf2', 2],
-  ['b2c1d4b9', 2],
-  ['d9588a5a', 2],
-  ['ac3601b0', 2],
-  ['171f40e8', 2],
-  ['39af106a', 2],
-  ['01228765', 2],
-  ['db842b13', 2],
-  ['689d1967', 2],
-  ['d2afdd9e', 2],
-])('the folders of the store of %s have format %i', async (release, format) => {
+it.each(RELEASES)('the folders of the store of %s name their format', async (release) => {
+  const format = release === '9a43740' ? 1 : 2
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {
     expect(readFileSync(join(path, `store-${pid}/identity`), 'utf8')).toContain(
