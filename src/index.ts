@@ -62,6 +62,7 @@ export type {
 export type { NatsConfig } from './common/model/nats.ts'
 export type { TlsConfig, TlsOptions } from './common/model/tls.ts'
 export type { Hardening } from './common/model/hardening.ts'
+export { DEFAULT_LIMITS } from './common/model/limits.ts'
 export type { LimitOptions, Limits, OnRestart, Overflow } from './common/model/limits.ts'
 export {
   ClusterError,
@@ -181,8 +182,3 @@ export {
 } from './node/transports/memory/memory-transport.ts'
 export { MemoryNetwork } from './node/transports/memory/memory-network.ts'
 export type { ScheduleTask } from './node/transports/memory/task-queue.ts'
-
-export * from './deprecated/default-limits.ts'
-export * from './deprecated/operators.ts'
-export type * from './deprecated/types.ts'
-export type { NodeConfig } from './common/compat/node.ts'

@@ -135,6 +135,3 @@ export {
 export { replayRecording } from './testing/replay/replay-recording.ts'
 export type { Replay, ReplayOptions } from './testing/replay/replay-recording.ts'
 export type { Differences } from './testing/replay/differences.ts'
-
-export * from './deprecated/stanzas.ts'
-export type * from './deprecated/testing-types.ts'

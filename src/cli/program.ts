@@ -20,9 +20,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   dashboard: async () => (await import('./dashboard.ts')).dashboardCommand(),
   show: async () => (await import('./show.ts')).showCommand(),
   completion: async () => (await import('./completion.ts')).completionCommand(),
-  replay: async () => (await import('./show.ts')).formerReplayCommand(),
 }
-const FORMER_NAMES = new Set(['replay'])
 /** This command needs all the others loaded, because its script lists them. */
 const COMPLETION = 'completion'
 
@@ -60,7 +58,7 @@ async function createProgram(name = ''): Promise<Command> {
     .showHelpAfterError('(rx-cluster --help lists the commands)')
   for (const one of isOne ? [name] : Object.keys(COMMANDS)) {
     const command = await COMMANDS[one]?.()
-    if (command !== undefined) program.addCommand(command, { hidden: FORMER_NAMES.has(one) })
+    if (command !== undefined) program.addCommand(command)
   }
   for (const command of program.commands) setUp(command, program.name())
   return program

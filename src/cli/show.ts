@@ -42,19 +42,7 @@ interface ShowOptions {
 
 /** Creates the command `show`. */
 export function showCommand(): Command {
-  return createCommand('show').action(show)
-}
-
-/** Creates the `replay` command, the former name of `show`. */
-export function formerReplayCommand(): Command {
-  return createCommand('replay').action((path: string, options: ShowOptions) => {
-    console.error('rx-cluster replay is now called rx-cluster show')
-    return show(path, options)
-  })
-}
-
-function createCommand(name: string): Command {
-  return new Command(name)
+  return new Command('show')
     .description("draw a node's recording as a marble diagram")
     .argument('<recording>', 'path to the recording')
     .option('--json', 'print the events instead, one JSON object per line')
@@ -71,6 +59,7 @@ function createCommand(name: string): Command {
       integerParser(COLUMNS_MIN, COLUMNS_MAX),
     )
     .addHelpText('after', HELP)
+    .action(show)
 }
 
 async function show(path: string, { json, svg, last, width }: ShowOptions): Promise<void> {

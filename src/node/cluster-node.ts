@@ -17,10 +17,9 @@ import type {
   ReplyConsumer,
 } from '../common/ports/mailbox.ts'
 import type { ChannelLimits } from '../common/model/channel.ts'
-import type { FormerNode, FormerResume, FormerStats } from '../common/compat/node.ts'
 
 /** A node in a cluster. Its inbox, outbox and peers are all streams. */
-export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
+export interface ClusterNode extends Mailbox, AsyncDisposable {
   /** The name of the cluster, from the config. */
   readonly cluster: string
   readonly pid: Pid
@@ -151,7 +150,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * endpoints, it emits the newest. Errors with a `ClusterError` if the node cannot listen.
    */
   bound(): Observable<string>
-  stats(): Stats & FormerStats
+  stats(): Stats
   /**
    * Returns the recorded events, even after `close`, or undefined if `recordEvents` is 0. This
    * decodes every recorded message, so do not call it often.
@@ -165,7 +164,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * @returns a subscription that ends the pause when it is unsubscribed, or at the end of the scope
    *   of `using paused = node.pause()`
    */
-  pause(): Subscription & Disposable & FormerResume
+  pause(): Subscription & Disposable
   /**
    * Waits for draining handlers, jobs, pending writes and queued envelopes, in this order and for
    * up to `closeTimeoutMs`, and closes the node. Every call returns the same promise.

@@ -19,7 +19,6 @@ import { systemEnvironment } from '../common/runtime/system.ts'
 import { readConfig } from './config/read-config.ts'
 import { readSecrets } from '../common/keys/read-secrets.ts'
 import { ignoredVariables, needsVariable } from './key-variables.ts'
-import { type FormerOptions, currentNodeOptions } from '../common/compat/node.ts'
 import { checkTransport } from './check-transport.ts'
 import { credentialSourceOf, refuseCertificates } from './config/tls-settings.ts'
 import { natsAccessOf, requireServers } from './config/nats-settings.ts'
@@ -68,32 +67,11 @@ let zeromq: OnDemand | undefined
  * - `NOT_ADMITTED` if NATS refuses the credentials.
  * - `DESCRIPTORS_EXHAUSTED` if the process cannot open enough sockets for its peers.
  */
-export function createNode(
-  config: string | URL | ConfigInput,
-  pid: Pid,
-  options?: NodeOptions,
-): Promise<ClusterNode>
-/**
- * @deprecated Type the config as `ConfigInput`, and include `random` and `microtask` in any custom
- *   environment.
- */
-export function createNode<C>(
-  config: unknown extends C ? C : string | URL | ConfigInput,
-  pid: Pid,
-  options?: NodeOptions | FormerOptions<NodeOptions>,
-): Promise<ClusterNode>
-// Repeat the first overload, because `Parameters<>` and compiler errors use the last one.
-export function createNode(
-  config: string | URL | ConfigInput,
-  pid: Pid,
-  options?: NodeOptions,
-): Promise<ClusterNode>
 export async function createNode(
-  config: unknown,
+  config: string | URL | ConfigInput,
   pid: Pid,
-  given: NodeOptions | FormerOptions<NodeOptions> = {},
+  options: NodeOptions = {},
 ): Promise<ClusterNode> {
-  const options = currentNodeOptions<NodeOptions>(given)
   checkNodeOptions('createNode', options)
   const simulated = standInFor<(...args: unknown[]) => Promise<ClusterNode>>('createNode')
   if (simulated !== undefined) return simulated(config, options)

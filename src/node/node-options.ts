@@ -5,11 +5,10 @@ import type { Hardening } from '../common/model/hardening.ts'
 import type { LimitOptions } from '../common/model/limits.ts'
 import type { Probe } from '../common/ports/probe.ts'
 import type { Transport } from '../common/ports/transport.ts'
-import type { FormerLimits } from '../common/compat/names.ts'
 import type { TlsOptions } from '../common/model/tls.ts'
 
 /** Options for `createNode`. Limits that are set here override the config. */
-export interface NodeOptions extends LimitOptions, FormerLimits {
+export interface NodeOptions extends LimitOptions {
   /**
    * Lets the node accept and open connections to other machines without keys. Any process that can
    * reach the port can then join the cluster. Default: false.

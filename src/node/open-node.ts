@@ -10,14 +10,6 @@ import { checkAdmit, checkNodeOptions } from './check-node-options.ts'
 import { nodeConfig } from './config/node-config.ts'
 import { openConfigured } from './open-configured.ts'
 import { systemEnvironment } from '../common/runtime/system.ts'
-import {
-  type FormerOpenArguments,
-  currentEnvironment,
-  currentNodeConfig,
-  currentNodeOptions,
-  currentProbe,
-  isFormerOpen,
-} from '../common/compat/node.ts'
 import { checkTransport } from './check-transport.ts'
 
 /**
@@ -35,27 +27,7 @@ export function openNode(
   config: ConfigInput | Config,
   pid: Pid,
   options: OpenNodeOptions,
-): ClusterNode
-/** @deprecated Use `openNode(config, pid, { environment, transport, probe })`. */
-export function openNode(...args: FormerOpenArguments): ClusterNode
-// Repeat the first overload, because `Parameters<>` and compiler errors use the last one.
-export function openNode(
-  config: ConfigInput | Config,
-  pid: Pid,
-  options: OpenNodeOptions,
-): ClusterNode
-export function openNode(
-  ...args: [ConfigInput | Config, Pid, OpenNodeOptions] | FormerOpenArguments
 ): ClusterNode {
-  if (isFormerOpen(args)) {
-    const [environment, own, transport, probe] = args
-    const hooks = { probe: probe && currentProbe(probe) }
-    const current = currentNodeConfig(own)
-    checkTransport(current, transport)
-    return openConfigured(current, currentEnvironment(environment), transport, hooks)
-  }
-  const [config, pid] = args
-  const options = currentNodeOptions<OpenNodeOptions>(args[2])
   checkNodeOptions('openNode', options)
   const { transport, environment = systemEnvironment, probe, admit, ...overrides } = options
   if (typeof config === 'string' || isUrl(config)) {

@@ -50,16 +50,6 @@ const OPTIONS = { optional: { topic: A_TEXT, missed: A_SINK, emitOnly: A_BOOLEAN
  */
 export function createAdapter(
   node: ClusterNode | PromiseLike<ClusterNode>,
-  options?: AdapterOptions,
-): (namespace: unknown) => base.Adapter
-// `Parameters` reads the last overload, from which a wrapper takes the type of its node.
-/** Returns a Socket.IO adapter for a node that is open already. */
-export function createAdapter(
-  node: ClusterNode,
-  options?: AdapterOptions,
-): (namespace: unknown) => base.Adapter
-export function createAdapter(
-  node: ClusterNode | PromiseLike<ClusterNode>,
   options: AdapterOptions = {},
 ): (namespace: unknown) => base.Adapter {
   if (!isPromiseLike(node)) checkArgument('createAdapter', 'node', node, A_NODE)

@@ -17,8 +17,6 @@ function hiddenTypes(
     const local = new Set([...imported, ...declarations.map((one) => one.name)])
     for (const { text } of declarations.filter((one) => one.name === name)) {
       for (const word of new Set(text.match(/(?<![\w.'"-]|typeof )[A-Z]\w*/g) ?? [])) {
-        // Deprecated members and arguments get no public name.
-        if (word.startsWith('Former')) continue
         if (local.has(word) && !publicNames.has(word)) hidden.push(`${name}: ${word}`)
       }
     }

@@ -197,14 +197,14 @@ function streamsOf(owner: keyof Parts, names: string): Rows {
 
 const OTHERS = {
   'sources of peers, which only observe': 'configFile dns seeds steady union',
-  'operators that only transform their source': `bounded boundedMergeMap broadcast byPeer byType decodeMessage
-    dedupe fromPeer groupByPeer ofType retryBackoff sendTo suspect toPeer`,
+  'operators that only transform their source': `boundedMergeMap broadcast byType decodeMessage
+    dedupe fromPeer groupByPeer retryBackoff sendTo toPeer`,
   promises: `createNode joinCluster backupReplica backupStore inspectReplica recoverReplica restoreReplica
     restoreStore store.close replica.close`,
   'done when they return': `clearRetained connectStore createAdapter createValve definePresence defineRequest defineStream
     defineTopic expectErrors fileStorage health instrument ipv4Address ipv4Pid isClusterError logTo originalError
     memoryTransport metricsText natsTransport oneOf openNode openReplica openStore ordinalPid parseRecording
-    pause publishOne renderRecording reply subjectToken node.addPeer node.removePeer node.delPeer
+    publishOne renderRecording reply subjectToken node.addPeer node.removePeer
     node.consumeReplies node.ignoreReplies node.stats node.channel node.recording node.pause
     channel.consumeReplies channel.ignoreReplies channel.stats channel.pause log.at log.slice`,
   'constants and classes': `BROADCAST CLUSTER_NODE CLUSTER_STORE ClusterContext ClusterError

@@ -236,6 +236,4 @@ export interface Transport {
   bus?(self: NonNullable<TransportOptions['self']>): Bus
   /** Describes the certificate that the transport currently presents, if it has one. */
   certificate?(): CertificateStats
-  /** @deprecated Use `descriptorBudget`. */
-  room?(connections: number): Readonly<Record<'need' | 'have' | 'limit', number>> | undefined
 }

@@ -2,12 +2,11 @@
 import type { Hardening } from '../../common/model/hardening.ts'
 import type { LimitOptions } from '../../common/model/limits.ts'
 import type { Pid } from '../../common/model/pid.ts'
-import type { FormerLimits } from '../../common/compat/names.ts'
 import type { NatsConfig } from '../../common/model/nats.ts'
 import type { TlsConfig } from '../../common/model/tls.ts'
 
 /** The settings that every form of config accepts. */
-export interface CommonConfig extends LimitOptions, FormerLimits {
+export interface CommonConfig extends LimitOptions {
   /** The location of the JSON schema, for editors. Nodes ignore it. */
   readonly $schema?: string | undefined
   /**

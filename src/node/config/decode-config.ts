@@ -11,7 +11,7 @@ import { ClusterError } from '../../common/model/cluster-error.ts'
 import { DEFAULT_LIMITS } from '../../common/model/limits.ts'
 import { frozenMap } from '../../common/base/frozen-map.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
-import { currentLimits } from '../../common/compat/names.ts'
+import { withCurrentLimitNames } from './renamed-limits.ts'
 import { schemeProblems } from './scheme-problems.ts'
 
 /** The path that error messages use for the config as a whole. */
@@ -55,14 +55,14 @@ type CommonFields = Partial<Omit<Config, 'members' | 'addressing' | 'self'>> & {
 /**
  * Decodes the contents of a config file, in any supported format.
  *
- * @param json the result of `JSON.parse`, or an object of the same shape
+ * @param input the result of `JSON.parse`, or an object of the same shape
  * @throws ClusterError `CONFIG_INVALID`, whose `issues` list every problem as
  *   `path: expected …, got …`
  */
-export function decodeConfig(json: unknown): Config {
-  json = currentLimits(json)
-  if (!isRecord(json))
-    throw invalidConfig([`${ROOT_PATH}: expected an object, got ${describeValue(json)}`])
+export function decodeConfig(input: unknown): Config {
+  if (!isRecord(input))
+    throw invalidConfig([`${ROOT_PATH}: expected an object, got ${describeValue(input)}`])
+  const json = withCurrentLimitNames(input)
   const forms = FORMS.filter(({ keys }) => keys.some((key) => hasKey(json, key)))
   const [form, another] = forms
   if (form !== undefined && another === undefined) return form.decode(json)

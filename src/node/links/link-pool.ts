@@ -10,7 +10,6 @@ import { EMPTY_LIST, append } from '../../common/base/list.ts'
 import { type HardeningSettings, hardeningOf } from '../../common/model/hardening.ts'
 import type { OutboundSession } from '../protocol/session/outbound-session.ts'
 import type { Transport } from '../../common/ports/transport.ts'
-import { formerBudget } from '../../common/compat/node.ts'
 import type { Limits } from '../../common/model/limits.ts'
 
 /** The most new links that may be opened without checking for free file descriptors. */
@@ -74,9 +73,7 @@ export class LinkPool {
       }
     }
     if (links <= LINKS_UNCHECKED_MAX) return undefined
-    const budget =
-      this.#transport.descriptorBudget?.(links, hardeningOf(node) !== undefined) ??
-      formerBudget(this.#transport, links)
+    const budget = this.#transport.descriptorBudget?.(links, hardeningOf(node) !== undefined)
     if (budget === undefined || budget.needed <= budget.available) return undefined
     const { needed, available, limit } = budget
     const message =

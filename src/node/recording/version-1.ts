@@ -2,14 +2,11 @@
  * Migrates a recording from format version 1 to version 2, which only renamed some fields and
  * values.
  */
+import { withCurrentLimitNames } from '../config/renamed-limits.ts'
 import { isRecord } from '../config/strict-object.ts'
 
 type Line = Readonly<Record<string, unknown>>
 
-const LIMIT_NAMES = new Map([
-  ['peerGoneMs', 'peerTimeoutMs'],
-  ['record', 'recordEvents'],
-])
 const DEAD_REASONS = new Map<unknown, string>([
   ['peer-gone', 'peer-timeout'],
   ['withdrawn', 'cancelled'],
@@ -24,9 +21,7 @@ export function migrateHeader(header: Line): Line {
   if (!isRecord(limits) || !Array.isArray(peers)) return header
   return {
     ...header,
-    limits: Object.fromEntries(
-      Object.entries(limits).map(([name, value]) => [LIMIT_NAMES.get(name) ?? name, value]),
-    ),
+    limits: withCurrentLimitNames(limits),
     peers: peers.map((peer: unknown) =>
       isRecord(peer) && peer['link'] === 'busy' ? { ...peer, link: 'unresponsive' } : peer,
     ),

@@ -1,13 +1,12 @@
 /** The handle that `pause()` returns: a Subscription that resumes the inbox when unsubscribed. */
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { Subscription } from 'rxjs'
-import { type FormerResume, callableSubscription } from '../../common/compat/node.ts'
+import { Subscription } from 'rxjs'
 
 /**
  * A pause of the inbox. It ends when unsubscribed, or when its `using` declaration goes out of
  * scope.
  */
-export type Pause = Subscription & Disposable & FormerResume
+export type Pause = Subscription & Disposable
 
 /**
  * Creates a `Pause` without subclassing `Subscription`, because another subclass would slow down
@@ -16,6 +15,6 @@ export type Pause = Subscription & Disposable & FormerResume
  * @param resume called once, when the pause ends
  */
 export function createPause(resume: () => void): Pause {
-  const pause = callableSubscription(resume)
+  const pause = new Subscription(resume)
   return Object.assign(pause, { [Symbol.dispose]: () => pause.unsubscribe() })
 }

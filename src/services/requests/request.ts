@@ -29,7 +29,6 @@ import { A_SIGNAL, timeoutWithin, untilAborted } from '../../common/handlers/cal
 import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
 import { RequestAttempts } from './request-attempts.ts'
 import { type RetryBackoffOptions, retryBackoff } from '../../operators/retry-backoff.ts'
-import { type FormerTiming, withTiming } from '../../common/compat/operators.ts'
 import type { OneOf } from '../../common/ports/flow-port.ts'
 import { type CallMeter, isLibraryCall } from '../flow/call-meters.ts'
 import { definedReply } from './defined-reply.ts'
@@ -197,7 +196,6 @@ export function request<Out>(
   mailbox: RequestMailbox<Out>,
   outgoing: OutgoingEnvelope<Out>,
   options?: RequestOptions,
-  ...former: FormerTiming
 ): Observable<Envelope>
 /** Sends a request with a definition to a pid or to `oneOf()`, and emits the decoded reply. */
 export function request<Request extends AnySchema, Reply extends AnySchema>(
@@ -220,7 +218,7 @@ export function request(
       throw invalidArgument('request', [NO_TARGET])
     checkArgument('request', 'outgoing.pid', target.pid, A_RECEIVER)
     if (A_DEFINITION.accepts(rest[0])) checkArgument('request', 'outgoing', target, A_PEER)
-    const options = withTiming(rest[0] as RequestOptions | undefined, rest[1], rest[2])
+    const options = rest[0] as RequestOptions | undefined
     if (options !== undefined) checkOptions('request', options, OPTIONS)
     return marked('request', untilAborted(send(raw, target, options), options?.signal))
   }

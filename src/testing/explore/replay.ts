@@ -1,5 +1,4 @@
 /** `replay`: reruns the plan of a failure, and reports if the plan no longer fits its scenario. */
-import { currentScenario } from '../../common/compat/simulation.ts'
 import { invalidArgument } from '../../common/model/check-arguments.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
@@ -55,7 +54,6 @@ export function replayAsync(line: string, scenario: Scenario): Promise<PlanRun> 
 }
 
 function* replayed(call: string, line: string, scenario: Scenario): Runs<PlanRun> {
-  scenario = currentScenario(scenario)
   checkScenario(call, scenario)
   const plan = parsePlan(line)
   checkPlan(plan)

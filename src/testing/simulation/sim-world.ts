@@ -46,7 +46,6 @@ import { parseFault, renderFault } from './faults/fault-syntax.ts'
 import { parseNetwork } from './faults/parse-network.ts'
 import { worldTime } from './time/world-time.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
-import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
 import { withTestPlace } from './run-stats/test-place.ts'
 import { RunStats } from './run-stats/run-stats.ts'
 import { callSiteOf, harmlessly } from './time/call-site.ts'
@@ -149,7 +148,6 @@ export class SimWorld implements World {
   #beganMs = 0
 
   constructor(options: SimulationOptions) {
-    options = currentSimulationOptions(options)
     checkSimulationOptions('simulate', options)
     const { seed = 1, peers, frameMs = 1 } = options
     this.#options = options
@@ -316,10 +314,6 @@ export class SimWorld implements World {
   readonly flippable = (pid: Pid): readonly DiskRange[] | undefined =>
     this.#options.flippable?.(this, pid)
 
-  join(withinMs?: number): void {
-    this.awaitLinks(withinMs)
-  }
-
   awaitLinks(withinMs?: number): void {
     if (withinMs !== undefined) checkArgument('awaitLinks', 'withinMs', withinMs, MILLISECONDS)
     awaitLinks(this, this.cluster.instances, () => this.conditions.lossy, withinMs)
@@ -346,10 +340,7 @@ export class SimWorld implements World {
   }
 
   inject(fault: Fault | string): void {
-    const faults =
-      typeof fault === 'string'
-        ? fault.split(';').flatMap(parseFault)
-        : [currentFault<Fault>(fault)]
+    const faults = typeof fault === 'string' ? fault.split(';').flatMap(parseFault) : [fault]
     for (const one of faults) checkFault(one, this.pids)
     this.hints.hasFault = true
     for (const one of faults) {
@@ -675,10 +666,7 @@ function faultsOf(
   { network = [], frameMs }: SimulationOptions,
   pids: readonly Pid[],
 ): readonly TimedFault[] {
-  const faults =
-    typeof network === 'string'
-      ? parseNetwork(network, frameMs)
-      : network.map(({ atMs, fault }) => ({ atMs, fault: currentFault<Fault>(fault) }))
+  const faults = typeof network === 'string' ? parseNetwork(network, frameMs) : network
   for (const { atMs, fault } of faults) {
     if (!(atMs >= 0)) {
       const found = describeValue(atMs)

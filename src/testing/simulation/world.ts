@@ -10,16 +10,9 @@ import type { Limits } from '../../common/model/limits.ts'
 import type { OptionalFields } from '../../common/base/defined.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
-import type {
-  FormerFault,
-  FormerLocal,
-  FormerSimulationOptions,
-  FormerWorld,
-} from '../../common/compat/simulation.ts'
-import type { FormerLimits } from '../../common/compat/names.ts'
 
 /** The resources that a simulated process has in addition to its node. */
-export interface Local extends FormerLocal {
+export interface Local {
   readonly pid: Pid
   /** How many times the process has been restarted. It is 0 for the first process with this pid. */
   readonly restarts: number
@@ -77,7 +70,7 @@ export type AsyncProtocol<Command = never> = <Given extends SimulatedLocal = any
 ) => ReturnType<Protocol> | Promise<unknown>
 
 /** Configures a simulated cluster. */
-export interface SimulationOptions extends FormerSimulationOptions {
+export interface SimulationOptions {
   /** The seed of all random decisions. Default: 1. */
   readonly seed?: number | undefined
   /** The number of nodes, which get the pids 1, 2 and so on, or a list of pids. */
@@ -92,7 +85,7 @@ export interface SimulationOptions extends FormerSimulationOptions {
   readonly protocol?:
     // oxlint-disable-next-line typescript/no-explicit-any
     ((node: ClusterNode, local: Local, commands?: any) => ReturnType<Protocol>) | undefined
-  readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
+  readonly limits?: OptionalFields<Limits> | undefined
   /** The `admit` option for every node. Default: none. */
   readonly admit?: Admit | undefined
   /** The initial conditions of every path. Default: a delay of 1 ms, and no faults. */
@@ -103,8 +96,7 @@ export interface SimulationOptions extends FormerSimulationOptions {
    */
   readonly flippable?: ((world: World, pid: Pid) => readonly DiskRange[]) | undefined
   /** The schedule of faults, as a network lane in marble syntax or as a list. */
-  readonly network?:
-    string | readonly (TimedFault | { atMs: number; fault: FormerFault<Conditions> })[] | undefined
+  readonly network?: string | readonly TimedFault[] | undefined
   /**
    * The duration of one character in `network` and in all other marbles, in milliseconds. Default:
    * 1.
@@ -135,7 +127,7 @@ export interface Violation {
 }
 
 /** A simulated cluster, controlled by a test. `Output` is the type of the protocol's outputs. */
-export interface World<Output = unknown> extends Expectations, FormerWorld {
+export interface World<Output = unknown> extends Expectations {
   readonly seed: number
   readonly pids: readonly Pid[]
   /** Milliseconds since the start. */
@@ -195,7 +187,7 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
    * @throws ClusterError `FAULT_INVALID` if the fault cannot be parsed, refers to a node that does
    *   not exist, or is impossible, such as restarting a running process or pausing a dead one
    */
-  inject(fault: Fault | FormerFault<Conditions> | string): void
+  inject(fault: Fault | string): void
   partition(...groups: readonly (readonly Pid[])[]): void
   heal(): void
   crash(pid: Pid): void

@@ -5,8 +5,6 @@ import { MemoryBinding } from './memory-binding.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import { type ScheduleTask, TaskQueue } from './task-queue.ts'
-import { type FormerMemoryOptions, currentHandler } from '../../../common/compat/node.ts'
-import { has } from '../../../common/compat/names.ts'
 
 const MICROTASK = withMethods('an object with a microtask method', 'microtask')
 
@@ -29,10 +27,7 @@ export interface MemoryTransportOptions {
  * A binding is notified of every connection that ends. Keys are compared but not cryptographically
  * verified, because all callers run in this process.
  */
-export function memoryTransport(
-  given: MemoryTransportOptions | FormerMemoryOptions<MemoryTransportOptions>,
-): Transport {
-  const options = has(given, 'soon') ? { microtask: given.soon, ...given } : given
+export function memoryTransport(options: MemoryTransportOptions): Transport {
   checkArgument('memoryTransport', 'options', options, MICROTASK)
   const queue = new TaskQueue(options.microtask)
   const network = options.network ?? new MemoryNetwork()
@@ -40,7 +35,7 @@ export function memoryTransport(
     name: 'memory',
     traits: { proves: 'keys' },
     bind: (endpoint, bindOptions, handler) =>
-      new MemoryBinding(network, queue, { ...bindOptions, endpoint }, currentHandler(handler)),
+      new MemoryBinding(network, queue, { ...bindOptions, endpoint }, handler),
     connect: (endpoint, connectOptions, handler) =>
       new MemoryConnection(network, queue, { ...connectOptions, endpoint }, handler),
   }

@@ -9,7 +9,6 @@ import {
 import type { Conditions } from '../../simulation/faults/fault.ts'
 import type { OptionalFields } from '../../../common/base/defined.ts'
 import { checkLimitsAndConditions } from '../../simulation/check-options.ts'
-import type { FormerChaosOptions } from '../../../common/compat/simulation.ts'
 
 /** The default of `everyMs`. */
 export const DEFAULT_EVERY_MS = 2_000
@@ -59,7 +58,7 @@ export const CHAOS_KINDS = [
 export type ChaosKind = (typeof CHAOS_KINDS)[number]
 
 /** Options that control how many faults are generated, which kinds, and when. */
-export interface ChaosOptions extends FormerChaosOptions {
+export interface ChaosOptions {
   /** The number of nodes. Their pids are 1, 2, and so on. */
   readonly peers: number
   /** The time by which every fault has ended, in milliseconds from the start. */

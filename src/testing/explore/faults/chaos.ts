@@ -19,7 +19,6 @@ import type {
 import { DamagedDisks } from './damaged-disks.ts'
 import { defined } from '../../../common/base/defined.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { currentChaosOptions } from '../../../common/compat/simulation.ts'
 import { shuffled } from '../shared/random-choice.ts'
 
 /** The default of the option `skew`. */
@@ -37,7 +36,6 @@ const CRASHES: ReadonlySet<ChaosKind> = new Set(['crash', 'blackout', 'power-off
  * @throws ClusterError `INVALID_ARGUMENT` if an option is unknown or out of range
  */
 export function chaos(random: Random, options: ChaosOptions): readonly TimedFault[] {
-  options = currentChaosOptions(options)
   checkChaosOptions(options)
   const { untilMs } = options
   const { kinds: all, everyMs, durationMs } = swarmProfile(random, options)

@@ -2,7 +2,6 @@
 import { isError, isUrl } from '../../../common/base/built-ins.ts'
 import type { Scenario } from '../scenario.ts'
 import { invalidScenario } from './check-scenario.ts'
-import { currentScenario } from '../../../common/compat/simulation.ts'
 
 /**
  * Returns the scenario itself, or imports it if given a module URL.
@@ -11,9 +10,7 @@ import { currentScenario } from '../../../common/compat/simulation.ts'
  *   export a scenario
  */
 export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> {
-  if (!isUrl(scenario)) {
-    return currentScenario(scenario)
-  }
+  if (!isUrl(scenario)) return scenario
   const url = new URL(scenario)
   const name = decodeURIComponent(url.hash.slice(1)) || 'default'
   url.hash = ''
@@ -24,7 +21,7 @@ export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> 
     throw invalidScenario(loadErrorMessage(url, error), error)
   }
   const candidate = exported[name]
-  if (isScenario(candidate)) return currentScenario(candidate)
+  if (isScenario(candidate)) return candidate
   const names = Object.keys(exported).join(', ') || 'nothing'
   const exportName = name === 'default' ? 'as its default export' : `named "${name}"`
   throw invalidScenario(`${url.href} does not export a scenario ${exportName}; it exports ${names}`)

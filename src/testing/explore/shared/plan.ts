@@ -104,8 +104,8 @@ function renderJson(value: unknown): string {
 
 /**
  * Matches `command 1 add` or `command 1: "add item"`, followed by the arguments. The colon marks a
- * JSON-encoded name, because a plain name may contain quotes too. `tell` is a deprecated alias of
- * `command`.
+ * JSON-encoded name, because a plain name may contain quotes too. The saved plans of 0.1.0 have
+ * `tell` for `command`.
  */
 const COMMAND = /^(?:command|tell) (\d+)(?: (\S+)|: ("(?:[^"\\]|\\.)*"))(?: (.+))?$/
 const TIMED = /^(\d+(?:\.\d+)?(?:e[+-]\d+)?) (.+)$/

@@ -13,6 +13,7 @@ import type { MarbleRunner } from '../../marbles/command.ts'
 import { inVirtualTime } from '../time/in-virtual-time.ts'
 import { checkFault } from '../faults/check-fault.ts'
 import { parseNodeAction } from './node-actions.ts'
+import { withCurrentWords } from './stored-words.ts'
 import { parseFault } from '../faults/fault-syntax.ts'
 import { valueOf } from '../../marbles/values.ts'
 
@@ -46,7 +47,11 @@ export function clusterCommand(
   // oxlint-disable-next-line typescript/no-explicit-any
   protocols: Readonly<Record<string, Protocol<any>>> = {},
 ): MarbleRunner {
-  return { name: 'cluster', usage: USAGE, run: (test) => runClusterTest(test, protocols) }
+  return {
+    name: 'cluster',
+    usage: USAGE,
+    run: (test) => runClusterTest(withCurrentWords(test), protocols),
+  }
 }
 
 function runClusterTest(

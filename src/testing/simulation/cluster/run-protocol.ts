@@ -49,8 +49,6 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Simul
   return {
     pid,
     restarts,
-    life: restarts,
-    chance: random,
     scheduler,
     random,
     storage,

@@ -17,7 +17,6 @@ import {
 } from './fault-parts.ts'
 import { withExamplePids } from './role-syntax.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { type FormerFault, currentFault } from '../../../common/compat/simulation.ts'
 
 const WORDS = `
   partition 1,2|3    heal    reset 1-2
@@ -87,7 +86,7 @@ function parseWords(type: string, rest: readonly string[]): readonly Fault[] | u
         ? [{ type, pids }]
         : undefined
     }
-    case 'mend': // deprecated
+    case 'mend': // In the saved plans and marble files of 0.1.0.
       return parseWords('restore', rest)
     case 'cut':
     case 'restore':
@@ -212,8 +211,7 @@ function pidOf(text: string): Pid | undefined {
 /**
  * Renders a fault in the syntax that `parseFault` reads. Multiple conditions are joined with `; `.
  */
-export function renderFault(fault: Fault | FormerFault<Conditions>): string {
-  fault = currentFault<Fault>(fault)
+export function renderFault(fault: Fault): string {
   checkArgument('renderFault', 'fault', fault, A_FAULT)
   switch (fault.type) {
     case 'heal':
