@@ -97,7 +97,7 @@ function changeOf(node: ClusterNode, action: MemberAction, pid: Pid): MemberChan
 
 /**
  * Chooses a working voter to ask, preferably the leader.
- * @throws CommandError if all of them run a release that is too old
+ * @throws CommandError if all of them run on hand-made mailboxes
  */
 export function contactOf(survey: Survey, except?: Pid): Pid {
   const working = workingOf(survey, survey.voters)
@@ -106,7 +106,5 @@ export function contactOf(survey: Survey, except?: Pid): Pid {
   )
   const contact = able.find((one) => one === survey.leader) ?? able[0]
   if (contact !== undefined) return contact.pid
-  throw new CommandError(
-    'the members run a release that does not support this command: upgrade them first',
-  )
+  throw new CommandError('the members run on hand-made mailboxes, which do not serve this command')
 }

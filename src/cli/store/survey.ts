@@ -98,15 +98,15 @@ function askNode(
       return { pid, state: 'no-replica', ...reports.find((one) => one.group === group) }
     }),
   )
-  // A fallback for older releases. Replies keep their order, so it wins only if the node does not
-  // know `askReports`.
-  const older = askStatus(node, pid, group, timeoutMs).pipe(map(({ msg }) => fromStatus(pid, msg)))
+  // A replica on a hand-made mailbox does not serve `askReports`. Replies keep their order, so this
+  // request wins only there.
+  const basic = askStatus(node, pid, group, timeoutMs).pipe(map(({ msg }) => fromStatus(pid, msg)))
   const down = node.links.pipe(
     filter((links) => links.get(pid)?.state === 'down'),
     map(() => silent(node, pid)),
   )
   // A node that gives no valid reply is reported as silent.
-  const replies = [report, older].map((one) => one.pipe(catchError(() => NEVER)))
+  const replies = [report, basic].map((one) => one.pipe(catchError(() => NEVER)))
   return merge(down, ...replies).pipe(take(1))
 }
 

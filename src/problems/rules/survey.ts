@@ -31,7 +31,7 @@ const FAULTS = new Set<Surveyed['state']>([
   'disk-full',
 ])
 
-/** What is known about one node's replica. Older releases report only some fields. */
+/** What is known about one node's replica. An unreachable one has only some fields. */
 export interface Surveyed extends Partial<Omit<ReplicaReport, 'state' | 'store'>> {
   readonly pid: Pid
   readonly state: ReplicaState | 'unreachable' | 'no-replica'

@@ -15,7 +15,6 @@ import { A_BOOLEAN } from '../../common/model/check-arguments.ts'
 import type { FileHandle } from 'node:fs/promises'
 import type { Store } from '../store/client/store.ts'
 import { floorAbove } from './clock-floor.ts'
-import { decodeValue } from '../store/state/stored-value.ts'
 import { lockKey } from '../store/state/store-record.ts'
 import { withInput } from './safe-files.ts'
 
@@ -23,12 +22,6 @@ import { withInput } from './safe-files.ts'
 const RESTORE_TTL_MS = 60_000
 const REVOKE_MS = 1_000
 const BATCH = { keys: 2_000, bytes: 256 * 1024 }
-/**
- * The batch limits for a restore by ordinary transactions. Their values are sent decoded, so they
- * count towards the limit on values per command. The byte limit keeps a batch below that, because
- * each value takes at least a byte.
- */
-const PLAIN_BATCH = { keys: 100, bytes: 60_000 }
 /** The bytes that a key or a command needs in addition to its content. */
 const OVERHEAD_BYTES = 64
 
@@ -58,8 +51,7 @@ interface Source {
  *
  * Revisions and new tokens resume from a value greater than the backup's revision, the store's
  * revision and the current Unix time in microseconds. With `overwrite`, the store does not have to
- * be empty: keys in the backup are replaced, and other keys are kept. If any member runs release
- * 0.2.0, the restore uses ordinary transactions instead, and warns that it is not atomic.
+ * be empty: keys in the backup are replaced, and other keys are kept.
  *
  * Restored keys get new revisions, and bypass the handle's schema. The tokens of `whileLeader` are
  * not raised above those of a former group.
@@ -93,12 +85,15 @@ export async function restoreStore<Value, Input>(
           'which already has keys: check --group',
       )
     }
-    const restore = link.access.version < 2 ? restorePlainly : restoreAtomically
+    if (link.access.version < 2) {
+      const what = 'the group is still on version 1 of the store, so no keys were written'
+      throw new ClusterError('RESTORE_FAILED', `${what}: run all its members at the same time`)
+    }
     return {
       keys,
       revision: Math.max(
         revision,
-        await restore(link, { file: handle, path: file, header, bytes }),
+        await restoreAtomically(link, { file: handle, path: file, header, bytes }),
       ),
     }
   })
@@ -115,12 +110,7 @@ async function restoreAtomically(link: StoreLink, source: Source): Promise<Revis
   })
   const lease = (await link.answer(begin)).result as LeaseId
   try {
-    await sendBatches(link, source, BATCH, (batch) => ({
-      type: 'restore-keys',
-      lease,
-      keys: batch.map(({ key }) => key),
-      values: batch.map(({ data }) => data),
-    }))
+    await sendBatches(link, source, lease)
     await warnOfLocks(link, source.header)
   } catch (error) {
     // Revoke the lease to free the memory early. A failure is harmless, because the lease expires
@@ -139,36 +129,19 @@ async function restoreAtomically(link: StoreLink, source: Source): Promise<Revis
   })
 }
 
-function restorePlainly(link: StoreLink, source: Source): Promise<Revision> {
-  link.access.warn(
-    'some members of the group run an older release, so this restore is not atomic and ' +
-      'does not advance revisions or fencing tokens. If it is interrupted, repeat it with ' +
-      '--overwrite',
-  )
-  return sendBatches(link, source, PLAIN_BATCH, (batch) => ({
-    type: 'transact',
-    if: [],
-    then: batch.map(({ key, data }) => ({
-      type: 'put',
-      key,
-      value: decodeValue(data),
-      bytes: data.length,
-    })),
-    else: [],
-  }))
-}
-
-/**
- * Sends the keys in batches, and reads the next batch while one is in flight. Returns the revision
- * after the last batch.
- */
+/** Sends the keys in batches, and reads the next batch while one is in flight. */
 async function sendBatches(
   link: StoreLink,
   { file, path, header }: Source,
-  max: typeof BATCH,
-  commandOf: (batch: readonly SavedKey[]) => StoreCommand,
-): Promise<Revision> {
-  const bytesMax = Math.min(max.bytes, link.access.commandBytesMax - OVERHEAD_BYTES)
+  lease: LeaseId,
+): Promise<void> {
+  const commandOf = (batch: readonly SavedKey[]): StoreCommand => ({
+    type: 'restore-keys',
+    lease,
+    keys: batch.map(({ key }) => key),
+    values: batch.map(({ data }) => data),
+  })
+  const bytesMax = Math.min(BATCH.bytes, link.access.commandBytesMax - OVERHEAD_BYTES)
   let batch: SavedKey[] = []
   let [bytes, keys] = [0, 0]
   let sent = Promise.resolve(0)
@@ -182,7 +155,7 @@ async function sendBatches(
   }
   const again = await readBackup(file, path, (saved) => {
     const size = Buffer.byteLength(saved.key) + saved.data.length + OVERHEAD_BYTES
-    const full = batch.length === max.keys || bytes + size > bytesMax ? batch : undefined
+    const full = batch.length === BATCH.keys || bytes + size > bytesMax ? batch : undefined
     if (full !== undefined) [batch, bytes] = [[], 0]
     batch.push(saved)
     bytes += size
@@ -192,7 +165,6 @@ async function sendBatches(
     throw invalidBackup(`${path} has changed since it was verified`)
   await flush(batch)
   await flush([])
-  return sent
 }
 
 async function send(link: StoreLink, command: StoreCommand): Promise<Revision> {

@@ -26,8 +26,7 @@ export interface BackupProgress {
   readonly phase: 'saving' | 'verifying' | 'restoring'
   readonly keys: number
   /**
-   * The total number of keys. During a backup this is an estimate, and it is undefined if the
-   * serving member runs an older release.
+   * The total number of keys. During a backup this is an estimate.
    */
   readonly total: number | undefined
 }

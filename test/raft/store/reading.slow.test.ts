@@ -1,15 +1,12 @@
 /** Whatever a store has accepted can be listed and watched, at any size and under faults. */
 // @module-tag simulation
 import * as rx from 'rxjs'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'
 import { type Lease, connectStore } from '../../../src/raft.ts'
 import { Pins } from '../../../src/raft/store/server/pins.ts'
-import { StoreServer } from '../../../src/raft/store/server/store-server.ts'
 import { StoreState } from '../../../src/raft/store/state/store-state.ts'
-import { groupChannel, servicesOf } from '../../../src/common/ports/node-services.ts'
-import { request } from '../../../src/index.ts'
-import { storeRequests } from '../../../src/raft/store/client/shared/store-requests.ts'
+import { servicesOf } from '../../../src/common/ports/node-services.ts'
 
 const SMALL = { maxMessageBytes: 16_384, maxMessageValues: 100 }
 const times = <T>(length: number, make: (at: number) => T) =>
@@ -91,28 +88,6 @@ describe('a client', () => {
     })
   })
 
-  it('lists one revision and watches through members of an older release', () => {
-    const { answer } = StoreServer.prototype
-    onTestFinished(() => void (StoreServer.prototype.answer = answer))
-    StoreServer.prototype.answer = function (value, from) {
-      const unknown = { client: undefined, prefixes: undefined, wait: undefined }
-      return answer.call(this, { ...value, ...unknown }, from)
-    }
-    withGroup({ limits: { maxMessageBytes: 16_384 } }, (group) => {
-      fill(group, 1_000)
-      const both = (value: number) => ['k/0', 'k/999'].map((put) => ({ put, value }))
-      const watches = ['k/0', 'x'].map((prefix) => group.record(5, (store) => store.watch(prefix)))
-      group.record(1, (store) =>
-        rx.interval(5).pipe(rx.exhaustMap((n) => store.transact({ then: both(n + 2) }))),
-      )
-      const entries = group.call(5, (store) => store.list('k/'))
-      expect([entries.length, entries[0]?.value]).toEqual([1_000, entries.at(-1)?.value])
-      expect(entries[0]?.value).toBeGreaterThan(1)
-      group.call(5, (store) => store.put('x', 1))
-      expect(watches.map((seen) => group.first(seen).key)).toEqual(['k/0', 'x'])
-    })
-  })
-
   it.each(['cut', 'pause', 'remove'])('leaves a leader or follower within 5 s of a %s', (fault) => {
     for (let seed = 1; seed <= 8; seed++) {
       withGroup({ seed }, (group) => {
@@ -128,23 +103,6 @@ describe('a client', () => {
         expect(group.first(watch, 'the change', 5_000).key).toBe('a')
       })
     }
-  })
-
-  it('of an older release gets decoded pages that fit a message', () => {
-    withGroup({ limits: { maxMessageValues: 1_000 } }, (group) => {
-      fill(
-        group,
-        100,
-        times(30, (at) => at),
-      )
-      const queries = [{ type: 'list', prefix: '', first: '', limit: Infinity } as const]
-      const channel = groupChannel(group.world.node(5), 'store', 's')
-      const { msg } = group.call(5, () =>
-        request(channel, 1, storeRequests('s'), { type: 'read', mode: 'local', queries }),
-      )
-      expect(msg.read?.[0]?.entries[0]).toMatchObject({ key: 'k/0', value: times(30, (at) => at) })
-      expect(msg.read?.[0]?.rest).toMatch(/^k\//)
-    })
   })
 
   it('is served by stores that were reopened on their nodes', () => {

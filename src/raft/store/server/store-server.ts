@@ -8,7 +8,6 @@ import {
   PAGE_BYTES_MAX,
   type PackedAnswer,
   type PackedReply,
-  type PlainAnswer,
   type StoreReply,
   type StoreRequest,
   packReply,
@@ -17,7 +16,7 @@ import { type ChangeBatch, type StoreQuery, readPage } from '../state/store-quer
 import { type MessageLimits, roomOf } from '../../replication/members/message-budget.ts'
 import { Observable, type SchedulerLike, endWith, map, of, race, skip, take, timer } from 'rxjs'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
-import { packRecords, plainChange, plainEntry } from '../state/store-record.ts'
+import { packRecords } from '../state/store-record.ts'
 import type { ChangeSource } from './change-source.ts'
 import { Pins } from './pins.ts'
 import { ReplyRoom } from './reply-room.ts'
@@ -109,8 +108,8 @@ export class StoreServer {
       const { revision, bytes } = replica.state
       return of({ status: { role, voters, learners, isRecovering, isExcluded, revision, bytes } })
     }
-    if (request.client === undefined) return this.#plain(request)
-    const [clientBytes, founding = replica.founding, pageBytes] = request.client
+    const client = request.client as NonNullable<StoreRequest['client']>
+    const [clientBytes, founding = replica.founding, pageBytes] = client
     const bytesMax = Math.min(clientBytes, this.#limits.maxMessageBytes)
     const isServed = founding === replica.founding && this.#canServe(request)
     const content = isServed ? this.#packed(request, bytesMax, pageBytes) : of({})
@@ -128,7 +127,7 @@ export class StoreServer {
 
   /**
    * Creates the error for a request that this replica cannot serve. The code is `CLOSED`, because
-   * clients of every release then try another member.
+   * clients then try another member.
    */
   #refusal(): ClusterError {
     const { group, replicationState } = this.#replica
@@ -210,34 +209,6 @@ export class StoreServer {
     return [packRecords(records), revision, hasRest]
   }
 
-  /** Serves a client of an older release, which needs decoded values and an answer to each query. */
-  #plain(request: DataRequest): Observable<Reply> {
-    const replica = this.#replica
-    if (!this.#canServe(request)) throw this.#refusal()
-    if (request.type === 'propose') {
-      return replica.relayed.relay(request).pipe(map((propose) => ({ propose })))
-    }
-    // Use only half of the bytes, to leave room for field names and for the key in `rest`.
-    const bytes = this.#replyBytes(this.#limits) / 2
-    const { maxMessageValues } = roomOf(this.#limits, replica.group)
-    if (request.type === 'changes') {
-      return this.#changes(request, new ReplyRoom(bytes, maxMessageValues)).pipe(
-        map(({ records, next }) => ({ changes: { changes: records.map(plainChange), next } })),
-      )
-    }
-    const { queries, mode } = request
-    const answer = (state: StoreState, query: StoreQuery): PlainAnswer => {
-      const { sorted, revision } = state
-      if (query.type === 'get') return { entries: state.find(query.key).map(plainEntry), revision }
-      const { fits } = new ReplyRoom(bytes / queries.length, maxMessageValues / queries.length - 8)
-      const { records, rest } = readPage(sorted, revision, query, fits)
-      // Retain later changes, because an older client asks for the changes made between two pages.
-      if (rest !== undefined) this.#source.retain(revision + 1)
-      return { entries: records.map(plainEntry), revision, rest }
-    }
-    return replica.query((state) => ({ read: queries.map((one) => answer(state, one)) }), { mode })
-  }
-
   /**
    * Returns the size limit of a reply. A client has several requests in flight, whose replies share
    * one send queue.
@@ -255,9 +226,8 @@ export class StoreServer {
     request: Extract<StoreRequest, { readonly type: 'changes' }>,
     room: ReplyRoom,
   ): Observable<ChangeBatch> {
-    const { state, replicationState } = this.#replica
-    const { prefix, prefixes = [prefix], first, last = Infinity } = request
-    const { wait = last > state.revision } = request
+    const { replicationState } = this.#replica
+    const { prefixes, first, wait } = request
     const ready: Observable<unknown> = !wait
       ? of(undefined)
       : race(

@@ -10,7 +10,7 @@ import { hashNumber, hashSequence } from './digest.ts'
 export const INTERNAL = '\0'
 
 /**
- * A virtual key whose value is the number of entries. Members of older releases do not support it.
+ * A virtual key whose value is the number of entries.
  */
 export const COUNT_KEY = `${INTERNAL}count`
 

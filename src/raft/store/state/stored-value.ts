@@ -38,8 +38,3 @@ export function decodeValue(stored: StoredValue): unknown {
     ? codec.decode(scratch, 0, scratch.write(stored, 'latin1'))
     : codec.decode(stored, 0, stored.length)
 }
-
-/** Returns how much the decoded value counts towards `maxMessageValues`. */
-export function countValues(stored: StoredValue): number {
-  return codec.encode(decodeValue(stored), 0).values
-}

@@ -14,7 +14,6 @@ import {
   EMPTY,
   Observable,
   type Subscriber,
-  catchError,
   defer,
   expand,
   filter,
@@ -49,7 +48,7 @@ import type { StoreRecord } from '../../state/store-record.ts'
 import { awaitable } from '../../../../common/runtime/awaitable.ts'
 import { checkWriteOptions, fullKey, fullPrefix, updateTtlOf } from './write-command.ts'
 import { type Sliced, inSlices, joinSlices, slicing } from '../watches/change-slices.ts'
-import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
+import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import { type KeySetup, decodedEntry, proposeInOrder, watchSchema, writeStep } from './key-steps.ts'
 import type { ChangeBatch, ListQuery } from '../../state/store-query.ts'
 import { isObject, isPromiseLike } from '../../../../common/base/fields.ts'
@@ -107,7 +106,7 @@ export class KeyCalls implements StoreView {
     } else if (isObject(options))
       checkWriteOptions(this.#setup, 'deletePrefix', 'options', options, ['atomic'])
     const unsupported = (): never => {
-      const advice = 'upgrade all members, and make sure that they are all running at the same time'
+      const advice = 'run all its members at the same time'
       throw new ClusterError(
         'NOT_READY',
         'nothing was deleted, because deletePrefix needs version 3 of the store, and the group ' +
@@ -115,10 +114,6 @@ export class KeyCalls implements StoreView {
       )
     }
     return inSubscriberContext(proposeInOrder(this.#setup, command)).pipe(
-      // A member of an older release fails an unknown command with `COMMAND_FAILED`.
-      catchError((error: unknown) =>
-        isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),
-      ),
       map(({ result }) => {
         const { revision, deleted = 0 } = (result as TransactResult | null) ?? unsupported()
         return { revision, deleted }

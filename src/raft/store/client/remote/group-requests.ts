@@ -59,8 +59,6 @@ const WARN_MS = 5_000
  * continents.
  */
 const FIRST_CONTACT_MS = 1_000
-/** How long a member of an older release holds a long poll for changes. */
-const PLAIN_CHANGES_MS = 5_000
 /** Error codes that mean that this member cannot answer, but another member may. */
 const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'SNAPSHOT_FAILED'])
 /** Reasons for a failed send that a retry cannot fix. */
@@ -80,11 +78,11 @@ export interface GroupOptions {
   readonly random: Random
 }
 
-/** A member's reply. `packed` is undefined if the member runs an older release. */
+/** A member's reply. */
 export interface MemberReply {
   readonly pid: Pid
   readonly plain: StoreReply
-  readonly packed: PackedReply | undefined
+  readonly packed: PackedReply
 }
 
 /** Callbacks for one attempt at one member. `next` may still be called after `late`. */
@@ -113,8 +111,6 @@ export class GroupRequests {
   readonly #onMissed: () => void
   readonly #definition: ReturnType<typeof storeRequests>
   readonly #members: MemberList
-  /** Members that run an older release, as shown by a latest reply that was not packed. */
-  readonly #older = new Set<Pid>()
   /** Members that have served possibly stale state after a crash. Each causes only one warning. */
   readonly #rewound = new Set<Pid>()
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
@@ -264,16 +260,13 @@ export class GroupRequests {
    * a dead letter.
    */
   #send(pid: Pid, value: StoreRequest, timeouts: number, handler: AttemptHandler): void {
-    const waits = value.type === 'changes' && value.wait === true
-    const isOlder = this.#older.has(pid)
+    const waits = value.type === 'changes' && value.wait
     const { waitMs, end } = this.#hedgeDelay.begin(value, timeouts)
-    const lateMs = waitMs + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
+    const lateMs = waitMs + (waits ? CHANGES_MS : 0)
     const timeoutMs = Math.min(SLOW_ANSWER_MS, LATE_FACTOR * Math.max(ANSWER_MS, lateMs))
     const { maxMessageBytes } = this.limits
     const client = [maxMessageBytes, this.#founding, this.#pageBytes, Math.ceil(timeoutMs)] as const
-    // With `last`, a member of an older release answers at once. Omit it once the member is known
-    // to be older, since the timeout then allows for its longer poll.
-    const sent = waits && isOlder ? { ...value, client, last: undefined } : { client, ...value }
+    const sent = { client, ...value }
     const { scheduler } = this.#options
     const sentMs = scheduler.now()
     const number = ++this.#attemptCount
@@ -308,7 +301,7 @@ export class GroupRequests {
           const tookMs = scheduler.now() - sentMs
           const isFull = (reply.plain.packed?.length ?? 0) >= this.#pageBytes / 8
           if (isFull && !waits) this.#fitPages(tookMs)
-          if (value.type in (reply.packed ?? reply.plain)) servedMs = tookMs
+          if (value.type in reply.packed) servedMs = tookMs
           if (isWrite && servedMs !== undefined) {
             this.#servedWrites.set(pid, { number, atMs: sentMs + tookMs })
           }
@@ -335,13 +328,6 @@ export class GroupRequests {
    */
   #accept(value: StoreRequest, { pid, plain, packed }: MemberReply, isPinned: boolean): boolean {
     const nowMs = this.#options.scheduler.now()
-    if (packed === undefined) {
-      this.#older.add(pid)
-      if (plain.leader === null) this.#members.onFailure(pid, 'has no leader', nowMs)
-      else this.#members.onAnswer(pid, plain.leader)
-      return true
-    }
-    this.#older.delete(pid)
     const [replicationState, founding, version, voters, bytes, values, repairs = 0, isRewound] =
       packed.member
     const isCurrent = replicationState === 'current'
@@ -412,7 +398,7 @@ export class GroupRequests {
     if (this.#founding === undefined || this.#members.hasAlternative(this.#options.scheduler.now()))
       return
     const learn = ({ packed }: MemberReply): void => {
-      const [, founding, , voters = []] = packed?.member ?? []
+      const [, founding, , voters] = packed.member
       if (founding === this.#founding) this.#members.onVoters(voters, false)
     }
     for (const pid of this.#mailbox.peers.value.keys()) {
@@ -430,7 +416,7 @@ function requestsOf(count: number): string {
 
 function replyOf(pid: Pid, plain: StoreReply): MemberReply {
   try {
-    return { pid, plain, packed: plain.packed && unpackReply(plain.packed) }
+    return { pid, plain, packed: unpackReply(plain.packed as Uint8Array) }
   } catch (cause) {
     const message = `the reply from member ${pid} is invalid: ${messageOf(cause)}`
     throw new ClusterError('REPLY_INVALID', message, { cause })

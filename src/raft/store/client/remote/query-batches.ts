@@ -120,7 +120,7 @@ export class QueryBatches {
     const queries = batch.map(({ query }) => query)
     return this.#requests.ask({ type: 'read', mode: this.#mode, queries }, this.#target).pipe(
       map((reply) => {
-        const count = (reply.packed ?? reply.plain).read?.length ?? 0
+        const count = reply.packed.read?.length ?? 0
         if (count === 0)
           throw new ClusterError('REPLY_INVALID', `member ${reply.pid} sent an empty reply`)
         batch.slice(0, count).forEach(({ subscriber, project }, at) => {

@@ -10,29 +10,21 @@ import {
   first,
   identity,
   map,
-  of,
   repeat,
-  switchMap,
   throwError,
   timer,
   toArray,
 } from 'rxjs'
 import { type GroupOptions, GroupRequests, type MemberReply, PAUSE_MS } from './group-requests.ts'
-import {
-  type Page,
-  type ReadMode,
-  type StoreAccess,
-  closedError,
-  compactedError,
-} from '../shared/store-access.ts'
-import type { PlainAnswer, StoreReply } from '../shared/store-requests.ts'
+import { type Page, type ReadMode, type StoreAccess, closedError } from '../shared/store-access.ts'
+import type { PackedAnswer, PackedReply } from '../shared/store-requests.ts'
 import {
   type Revision,
   type StoreCommand,
   type StoreResult,
   keysOf,
 } from '../../state/store-command.ts'
-import { recordOf, unpackRecords } from '../../state/store-record.ts'
+import { unpackRecords } from '../../state/store-record.ts'
 import type { BlockOutcome } from '../../../replication/commands/relayed-commands.ts'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -40,12 +32,7 @@ import { RemoteProposer } from '../../../replication/commands/remote-proposer.ts
 import type { RequestMailbox } from '../../../../services/requests/request.ts'
 import type { Target } from './member-list.ts'
 import { coverOf } from '../shared/prefix-cover.ts'
-import { unpinnedList, withSmallerPages } from './unpinned-list.ts'
 
-/**
- * The size at which a member of an older release cuts a batch of changes, even within a command.
- */
-const PLAIN_BATCH_BYTES = 1024 * 1024
 /** How much a `changes` request counts towards `maxMessageValues`, excluding its prefixes. */
 const CHANGES_VALUES = 24
 
@@ -69,9 +56,9 @@ export class RemoteAccess implements StoreAccess {
   ) {
     this.#scheduler = options.scheduler
     this.#requests = new GroupRequests(mailbox, options, () => this.#proposer.onMissed())
-    const outcomeOf = ({ packed, plain }: MemberReply): BlockOutcome => {
+    const outcomeOf = ({ packed }: MemberReply): BlockOutcome => {
       this.hasContact = true
-      return (packed ?? plain).propose as BlockOutcome
+      return packed.propose as BlockOutcome
     }
     this.#proposer = new RemoteProposer({
       ...options,
@@ -120,13 +107,7 @@ export class RemoteAccess implements StoreAccess {
     if (cut !== undefined) return throwError(() => cutKeyError(cut))
     const target = mode === 'local' || (query.type === 'list' && query.follow) ? 'home' : 'leader'
     if (query.type === 'get') return this.#ask(query, mode, target, pageOfGet)
-    const ask = withSmallerPages((one) => this.#list(one, mode, target))
-    return ask(query).pipe(
-      switchMap((page) => {
-        const isUnpinned = page.rest !== undefined && page.more === undefined
-        return isUnpinned ? unpinnedList(query, page, ask, this) : of(page)
-      }),
-    )
+    return this.#list(query, mode, target)
   }
 
   changes(all: readonly string[], from: Revision, wait: boolean): Observable<ChangeBatch> {
@@ -177,13 +158,12 @@ export class RemoteAccess implements StoreAccess {
       // Ask again while the answer is `null`, which means that the member cannot pin another
       // revision yet.
       repeat({ delay: () => timer(PAUSE_MS, this.#scheduler) }),
-      first(([{ packed }, at]) => packed?.read?.[at] !== null),
+      first(([{ packed }, at]) => packed.read?.[at] !== null),
       map((answered) => {
         const [{ pid, packed }] = answered
-        const page = { ...pageOf(answered), mayBeStale: packed?.member[7] }
+        const page = { ...pageOf(answered), mayBeStale: packed.member[7] }
         const { records, revision, rest } = page
-        if (query.pin !== undefined && packed === undefined) throw compactedError(query.pin)
-        if (rest === undefined || packed === undefined) return page
+        if (rest === undefined) return page
         const next = { ...query, first: rest, limit: query.limit - records.length, pin: revision }
         return { ...page, more: this.#list(next, 'local', pid) }
       }),
@@ -218,34 +198,26 @@ function cutKeyError(key: string): ClusterError {
  * Unpacks the answer to a `get` without copying the value, because callers keep it only while calls
  * are pending.
  */
-function pageOfGet(answered: Answered): Page {
-  const answer = answered[0].packed?.read?.[answered[1]]
-  if (!answer) return pageOf(answered)
-  return { records: unpackRecords(answer[0], identity), revision: answer[1], rest: undefined }
+function pageOfGet([{ packed }, at]: Answered): Page {
+  const [found, revision] = answerIn(packed, at)
+  return { records: unpackRecords(found, identity), revision, rest: undefined }
 }
 
-function pageOf([{ plain, packed }, at]: Answered): Page {
-  const answer = packed?.read?.[at]
-  if (!answer) {
-    const { entries, revision, rest } = (plain.read ?? [])[at] as PlainAnswer
-    return { records: entries.map((entry) => recordOf(entry)), revision, rest }
-  }
-  const [found, revision, isPinned] = answer
+function answerIn({ read = [] }: PackedReply, at: number): NonNullable<PackedAnswer> {
+  return read[at] as NonNullable<PackedAnswer>
+}
+
+function pageOf([{ packed }, at]: Answered): Page {
+  const [found, revision, isPinned] = answerIn(packed, at)
   const records = unpackRecords(found)
   return { records, revision, rest: isPinned ? `${records.at(-1)?.key}\0` : undefined }
 }
 
 /**
- * Unpacks a batch of changes. For a packed reply, `isPartial` is undefined if the member has not
- * reached revision `first`, and so cannot know.
+ * Unpacks a batch of changes. `isPartial` is undefined if the member has not reached revision
+ * `first`, and so cannot know.
  */
-function batchOf({ plain, packed }: MemberReply, first: Revision): ChangeBatch {
-  if (packed?.changes !== undefined) {
-    const [found, next, isPartial] = packed.changes
-    return { records: unpackRecords(found), next, isPartial: next > first ? isPartial : undefined }
-  }
-  const { changes, next } = plain.changes as NonNullable<StoreReply['changes']>
-  const records = changes.map((change) => recordOf(change))
-  const bytes = records.reduce((sum, record) => sum + record.bytes, 0)
-  return { records, next, isPartial: bytes >= PLAIN_BATCH_BYTES }
+function batchOf({ packed }: MemberReply, first: Revision): ChangeBatch {
+  const [found, next, isPartial] = packed.changes as NonNullable<PackedReply['changes']>
+  return { records: unpackRecords(found), next, isPartial: next > first ? isPartial : undefined }
 }

@@ -3,9 +3,8 @@
  *
  *     { request: 'rx-cluster/store orders', value: { type: 'read', mode: 'local', queries: […] } }
  *
- * A `propose`, `read` or `changes` request with `client` gets its reply packed into one binary,
- * which `maxMessageValues` does not limit. Older members ignore that field and older clients omit
- * it, so both use the plain reply.
+ * A `propose`, `read` or `changes` request gets its reply packed into one binary, which
+ * `maxMessageValues` does not limit.
  */
 import { isBytes } from '../../../../common/base/built-ins.ts'
 import { type Fields, isCount, isObject } from '../../../../common/base/fields.ts'
@@ -15,7 +14,7 @@ import type { Decode } from '../../../../common/handlers/decode-with.ts'
 import type { Proposal } from '../../../consensus/raft/raft-state.ts'
 import type { ReadMode } from './store-access.ts'
 import type { RequestDefinition } from '../../../../services/requests/request-definition.ts'
-import type { Revision, StoreChange, StoreEntry } from '../../state/store-command.ts'
+import type { Revision } from '../../state/store-command.ts'
 import type { Role } from '../../../consensus/raft/status.ts'
 import type { TypeGuard } from '../../../../common/ports/schema.ts'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
@@ -68,19 +67,12 @@ export type StoreRequest = {
   | { readonly type: 'read'; readonly mode: ReadMode; readonly queries: readonly StoreQuery[] }
   | {
       readonly type: 'changes'
-      readonly prefix: string
-      /**
-       * `prefixes` and `wait` replace `prefix` and `last`, which remain for members of older
-       * releases.
-       */
-      readonly prefixes?: readonly string[] | undefined
-      readonly wait?: boolean | undefined
+      readonly prefixes: readonly string[]
+      readonly wait: boolean
       readonly first: Revision
-      /**
-       * Without `wait`, a member that has reached this revision answers at once, even without
-       * changes.
-       */
-      readonly last?: Revision | undefined
+      /** Unused. A member of 0.16.0 refuses a request without `prefix`. */
+      readonly prefix?: string
+      readonly last?: 0
     }
   | { readonly type: 'status' }
   /** Transfers leadership to the replica `to`, or to any replica if omitted. */
@@ -93,23 +85,11 @@ export type StoreRequest = {
 export interface StoreReply {
   /** The leader that the replica follows. */
   readonly leader: Pid | null
-  readonly propose?: BlockOutcome | undefined
-  readonly read?: readonly PlainAnswer[] | undefined
-  readonly changes?:
-    { readonly changes: readonly StoreChange[]; readonly next: Revision } | undefined
   /** An encoded `PackedReply`. */
   readonly packed?: Uint8Array | undefined
   readonly status?: MemberStatus | undefined
   /** The pid of the new leader. */
   readonly transfer?: Pid | undefined
-}
-
-/** An answer with decoded values. */
-export interface PlainAnswer {
-  readonly entries: readonly StoreEntry[]
-  readonly revision: Revision
-  /** The first key that did not fit. */
-  readonly rest?: string | undefined
 }
 
 /**
@@ -180,9 +160,10 @@ function decoderOf<T>(isValid: TypeGuard<T>): Decode<T> {
 
 function isRequest(value: unknown): value is StoreRequest {
   if (!isObject(value)) return false
-  const { type, count, bytes, mode, queries, prefix, first, last, client, prefixes = [] } = value
-  if (client !== undefined && !(Array.isArray(client) && isCount(client[0]) && isCount(client[2])))
-    return false
+  const { type, count, bytes, mode, queries, first, client, prefixes } = value
+  if (type === 'status') return true
+  if (type === 'transfer') return value['to'] === undefined || isPid(value['to'])
+  if (!(Array.isArray(client) && isCount(client[0]) && isCount(client[2]))) return false
   switch (type) {
     case 'propose':
       return isCount(count) && isBytes(bytes) && isProposal(count, bytes)
@@ -192,12 +173,7 @@ function isRequest(value: unknown): value is StoreRequest {
     }
     case 'changes':
       if (!Array.isArray(prefixes) || prefixes.length > PREFIXES_MAX) return false
-      if (prefixes.some((one) => typeof one !== 'string')) return false
-      return typeof prefix === 'string' && isCount(first) && (last === undefined || isCount(last))
-    case 'status':
-      return true
-    case 'transfer':
-      return value['to'] === undefined || isPid(value['to'])
+      return prefixes.every((one) => typeof one === 'string') && isCount(first)
   }
   return false
 }
@@ -212,24 +188,16 @@ function isQuery(value: unknown): boolean {
 
 function isReply(value: unknown): value is StoreReply {
   if (!isObject(value)) return false
-  const { leader, propose, read, changes, status, transfer } = value
+  const { leader, packed, status, transfer } = value
   if (leader !== null && !isPid(leader)) return false
   if (status !== undefined) return isObject(status) && areLists(status, ['voters', 'learners'])
-  if (transfer !== undefined) return isPid(transfer)
-  if (isBytes(value['packed'])) return true
-  if (propose !== undefined) return isOutcome(propose)
-  if (read !== undefined) return Array.isArray(read) && read.every(isAnswer)
-  return isObject(changes) && isCount(changes['next']) && areLists(changes, ['changes'])
+  return transfer === undefined ? isBytes(packed) : isPid(transfer)
 }
 
 const OUTCOME_LISTS = ['applied', 'failed', 'expired']
 
 function isOutcome(value: unknown): boolean {
   return isObject(value) && isCount(value['session']) && areLists(value, OUTCOME_LISTS)
-}
-
-function isAnswer(value: unknown): boolean {
-  return isObject(value) && isCount(value['revision']) && areLists(value, ['entries'])
 }
 
 function areLists(value: Fields, names: readonly string[]): boolean {
