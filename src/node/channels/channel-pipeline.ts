@@ -6,7 +6,7 @@ import type { NodeConfig } from '../config/config.ts'
 import { GROUP_CHANNELS } from '../../common/model/channel.ts'
 import type { Link, Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
-import { describeLackOfChannels } from '../sending/rerouting.ts'
+import { describeLackOfChannels } from '../sending/dispatcher.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import { Pipeline, type PipelineSetup, type SharedParts } from './pipeline.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Routes Raft and store messages to their groups, and hides them from the application. They
- * normally arrive on the library's channels. They arrive on the main link if the peer does not
- * support channels, or uses a custom mailbox without channels.
+ * normally arrive on the library's channels. They arrive on the main link if the peer uses a
+ * custom mailbox without channels.
  */
 import { Observable } from 'rxjs'
 import type { Fields } from '../../common/base/fields.ts'
@@ -111,8 +111,7 @@ export class GroupRouter {
       return isOnChannel
     }
     const { pid, msgId } = envelope
-    const isMainRequest = !isOnChannel && traffic === 'store'
-    if (isMainRequest && this.#main.dispatcher.outboxes.get(pid)?.lacksChannels !== true) {
+    if (!isOnChannel && traffic === 'store') {
       remember(this.#mainRequests, `${pid} ${msgId}`, true, MAIN_REQUESTS_MAX)
     }
     inbox.next(envelope)

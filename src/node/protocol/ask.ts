@@ -78,10 +78,10 @@ export function stepAsking(
       if (frame.nonce !== asking.nonce && frame.nonce !== 0) return [asking, []]
       return [asking, [{ type: 'refused', detail: `${frame.reason}: ${frame.detail}` }]]
     case 'welcome':
-      // An older release ignores the `asks` flag, and answers as if to a normal handshake.
+      // An implementation without the feature `members` ignores the `asks` flag, and answers as if to a normal handshake.
       return [
         asking,
-        [{ type: 'refused', detail: 'that node runs an older release, which cannot provide it' }],
+        [{ type: 'refused', detail: 'that node runs an implementation that cannot provide it' }],
       ]
     case 'bye':
       return [asking, [{ type: 'refused', detail: 'that node is closing' }]]

@@ -341,12 +341,10 @@ export class ReplicaDriver {
     if (arrival.type === 'invalid') this.#handler.onIgnored(from, 'invalid')
     else if (arrival.type === 'note') {
       if (!raft.foreigners.has(from)) this.#handler.onNote(from, arrival.note)
-    } else if (arrival.version === undefined && versionOf(raft.membership) > 1) {
-      this.#handler.onIgnored(from, 'conflict')
     } else {
       const { identity, message } = arrival.packet
       const { version, origin, pace } = arrival
-      if (!areForeign(raft.origin, origin ?? [])) this.#handler.onMessage(from, message)
+      if (!areForeign(raft.origin, origin)) this.#handler.onMessage(from, message)
       this.#run({ type: 'message', from, identity, message, version, origin, pace })
     }
   }

@@ -13,7 +13,6 @@ import {
   request,
   typed,
 } from '../../../src/index.ts'
-import { servicesOf } from '../../../src/common/ports/node-services.ts'
 import { renderRecording, parseRecording } from '../../../src/node/recording/recording-text.ts'
 import { replayRecording, simulate } from '../../../src/testing.ts'
 import { collect } from '../collect.ts'
@@ -125,26 +124,6 @@ describe('a channel', () => {
     world.run(1_000)
     expect(got).toEqual(['upgraded'])
     expect(jobs.stats()).toMatchObject({ sent: 3, delivered: 1, dead: 2 })
-  })
-
-  it("of the library owns what it loses on an older peer's main link, without a warning", () => {
-    const warn = vi.fn()
-    Object.assign(world.environment, { warn })
-    const one = world.open(1, [1, 2])
-    const old = world.open(2, [1, 2], {}, withoutChannels(world.transport()))
-    old.pause()
-    const lose = () => {
-      one.addPeer(peerOf(2))
-      world.run(1_000)
-      servicesOf(one)?.channel('rx/raft').outbox.next({ pid: 2, msg: 'append' })
-      one.removePeer(2)
-    }
-    lose()
-    const dead = collect(one.deadLetters)
-    lose()
-    expect(dead).toMatchObject([{ reason: 'peer-removed', channel: 'rx/raft' }])
-    expect(one.stats().dead).toBe(2)
-    expect(warn).not.toHaveBeenCalled()
   })
 
   it('warns once if it holds back senders because nothing has subscribed, as the inbox does', () => {

@@ -179,10 +179,7 @@ export interface ReadRequest {
   readonly id: number
   /** Whether the leader may answer from its lease, without a round of heartbeats. */
   readonly lease: boolean
-  /**
-   * The sender's term, taken after its reads began. Releases up to 0.11.0 omit and ignore the
-   * field.
-   */
+  /** The sender's term, taken after its reads began. */
   readonly term?: Term
 }
 

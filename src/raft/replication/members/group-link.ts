@@ -47,8 +47,8 @@ export type Arrival =
   | {
       readonly type: 'packet'
       readonly packet: Packet
-      readonly version: number | undefined
-      readonly origin?: Origin | undefined
+      readonly version: number
+      readonly origin: Origin
       readonly pace?: PeerPace | undefined
     }
   | { readonly type: 'note'; readonly note: Note }
@@ -96,10 +96,6 @@ export class GroupLink {
   readonly #lowLimits: readonly [bytes: number, values: number] | undefined
   /** The message limits for each peer that understands notes and pieces. */
   readonly #peers = new Map<Pid, MessageLimits>()
-  /**
-   * The peers whose packets include an `origin`. Their release also understands the note `threw`.
-   */
-  readonly #withOrigin = new Set<Pid>()
   readonly #assemblies = new Map<Pid, Assembly>()
   readonly #lanes = new Map<Pid, PacedLane>()
   #lastId: number
@@ -163,7 +159,6 @@ export class GroupLink {
   note(to: Pid, note: Note): boolean {
     const limits = this.#peers.get(to)
     if (limits === undefined || this.#raft.foreigners.has(to)) return false
-    if (note.type === 'threw' && !this.#withOrigin.has(to)) return false
     const bytes = 'bytes' in note ? note.bytes.length : 0
     this.#sendMeasured(to, { msg: { raft: this.#group, note }, bytes }, limits)
     return true
@@ -204,18 +199,10 @@ export class GroupLink {
     const { note, version, limits, origin } = msg
     if (isNote(note)) return { type: 'note', note }
     const packet = decodePacket(msg)
-    if (packet === undefined) return INVALID
+    const hasOrigin = Array.isArray(origin) && origin.every(isCount)
+    if (packet === undefined || !isCount(version) || !hasOrigin) return INVALID
     const pace = paceOf(msg['pace'], this.#lanes.get(from)?.roundTripMs ?? 0)
-    if (!isCount(version)) {
-      this.#peers.delete(from)
-      return { type: 'packet', packet, version: undefined, pace }
-    }
     this.#peers.set(from, Array.isArray(limits) ? this.#limitsWith(limits) : this.#limits)
-    if (!Array.isArray(origin) || !origin.every(isCount)) {
-      this.#withOrigin.delete(from)
-      return { type: 'packet', packet, version, pace }
-    }
-    this.#withOrigin.add(from)
     return { type: 'packet', packet, version, origin, pace }
   }
 
@@ -353,7 +340,7 @@ function dataBytesOf(message: RaftMessage): number {
   return sum
 }
 
-/** Decodes a packet's `pace` field. Older releases neither send nor read it. */
+/** Decodes a packet's `pace` field. */
 function paceOf(said: unknown, roundTripMs: number): PeerPace {
   const [syncMs, hindrance]: readonly unknown[] = Array.isArray(said) ? said : []
   return {

@@ -83,17 +83,15 @@ it('a packet tells of a slow disk, and a wrong account counts as none', () => {
   expect(paceOf({ pace: ['slow', 'tired'] })).toEqual({ roundTripMs: 0, syncMs: 0, hindrance: undefined })
 })
 
-it('a note goes only to a peer whose last packet shows that it understands it', () => {
+it('a note goes only to a peer that has sent a valid packet', () => {
   const { two, greeting } = pair()
   const understood = () => [two.note(1, { type: 'wait' }), two.note(1, { type: 'threw', indexes: [1], isReply: false })]
   const after = (more: Sent) => {
     two.receive(1, { ...greeting(), ...more })
     return understood()
   }
-  expect([understood(), after({}), after({ origin: undefined }), after({ version: undefined }), after({})]).toEqual([
+  expect([after({ origin: undefined }), after({ version: undefined }), after({})]).toEqual([
     [false, false],
-    [true, true],
-    [true, false],
     [false, false],
     [true, true],
   ])
