@@ -10,23 +10,17 @@ function survivors(...places: Place[]): string[] {
   } as never)
   return places.filter((place) => queue.mayRun(place)).map(({ id }) => id)
 }
-const running = (id: string, ticket: number, ranMs?: Place['ranMs']): Place => ({
+const running = (id: string, ticket: number, ranMs: Place['ranMs']): Place => ({
   id,
   ticket,
   isRunning: true,
-  ...(ranMs && { ranMs }),
+  ranMs,
 })
 
 it('keeps the job that has run longer, once both have published their times', () => {
   expect(survivors(running('a', 1, {}), running('b', 2, { a: 900 }))).toEqual(['a', 'b'])
   expect(survivors(running('a', 1, { b: 5 }), running('b', 2, { a: 900 }))).toEqual(['b'])
   expect(survivors(running('a', 1, { b: 5 }), running('b', 2, { a: 5 }))).toEqual(['a'])
-})
-
-it('lets the ticket decide among all while a node of 0.4.0 runs the job', () => {
-  const [a, b] = [running('a', 1, { b: 5, old: 5 }), running('b', 3, { a: 900, old: 900 })]
-  expect(survivors(a, b, running('old', 2))).toEqual(['a'])
-  expect(survivors(b, running('old', 2))).toEqual(['old'])
 })
 
 it('never changes a time that a rival may have read, and drops it with that rival', () => {

@@ -12,7 +12,7 @@ import {
 } from '../../../src/index.ts'
 import { servicesOf } from '../../../src/common/ports/node-services.ts'
 import { zmqOnDemand } from '../../../src/node/transports/net/on-demand.ts'
-import { FEATURE, FEATURES } from '../../../src/services/flow/association/packet.ts'
+import { FEATURES } from '../../../src/services/flow/association/packet.ts'
 import { SendWindow } from '../../../src/services/flow/association/send-window.ts'
 import { TurnClock } from '../../../src/services/flow/association/turn-clock.ts'
 import type { Flow } from '../../../src/services/flow/flow.ts'
@@ -87,12 +87,6 @@ it.each(['reader', 'sender'] as const)('one long turn of a %s slows no later cal
   transfer[end].after(1, () => transfer[end].work(900))
   transfer.measure(1_100)
   expect(transfer.measure(4_000).slowestCallMs).toBeLessThan(170)
-})
-
-it('a peer without the feature is not told of long turns', () => {
-  const { measure } = download(10e6, 300, 0, FEATURES & ~FEATURE.busy)
-  measure(3_000)
-  expect(measure(1_200).bytes).toBe(4 * 80_000)
 })
 
 describe('a peer that claims endless turns', () => {

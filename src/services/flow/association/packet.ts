@@ -104,17 +104,9 @@ export const MESSAGE = {
   busy: 20,
 } as const
 
-/**
- * Bits for optional messages and fields. A peer may send these only after a `mark` message has
- * announced the bit.
- */
+/** The bits that a `mark` message announces. */
 export const FEATURE = {
-  hold: 1,
-  part: 2,
   resume: 4,
-  farewell: 8,
-  busy: 16,
-  queued: 32,
   /**
    * A status flag, set once the node starts closing. Using a bit keeps `mark` messages the same
    * size.
@@ -124,12 +116,12 @@ export const FEATURE = {
   /** A status flag, set while the node has used the connection only for a query about listeners. */
   unused: 256,
 } as const
-/** The features that every node of this release has. */
-export const FEATURES =
-  FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy | FEATURE.queued
-
-/** The feature bit that shows that a peer also supports the `closing` flag. */
-export const SAYS_IF_CLOSING = FEATURE.queued
+/**
+ * The bits that every node announces. This release reads none of them, but a node of 0.16.0 sends
+ * `hold` (1), `part` (2), `farewell` and `receipt` (8), `busy` (16) and its queued stamp (32) only
+ * to a peer that has them.
+ */
+export const FEATURES = 1 | 2 | 8 | 16 | 32
 
 /** The size at which a packet is full. Its last value may exceed this by any amount. */
 export const PACKET_BYTES = 64 * 1024

@@ -1,6 +1,7 @@
 /** The queue of nodes that want to run one job, based on Lamport's bakery algorithm. */
 import { type PresenceDefinition, definePresence } from '../definitions.ts'
 import type { TypeGuard } from '../../../common/ports/schema.ts'
+import { isObject } from '../../../common/base/fields.ts'
 import type { PresenceUpdate } from '../presence.ts'
 import { JOBS_PRESENCE } from './presences.ts'
 
@@ -16,17 +17,22 @@ export interface Place {
   /**
    * Maps the id of each other subscriber that is also running the job to how long this one had been
    * running when it first saw that rival. Durations need no shared clock, and both sides compare
-   * the same two numbers. Release 0.4.0 omits this field.
+   * the same two numbers.
    */
-  readonly ranMs?: Readonly<Record<string, number>>
+  readonly ranMs: Readonly<Record<string, number>>
 }
 
 /** The presence that holds the queue of every job. The key is the job's name. */
 export const PLACES: PresenceDefinition<TypeGuard<Place>> = definePresence({
   name: JOBS_PRESENCE,
   value: (value: unknown): value is Place => {
-    const { ticket, id, isRunning } = Object(value) as Partial<Place>
-    return Number.isSafeInteger(ticket) && typeof id === 'string' && typeof isRunning === 'boolean'
+    const { ticket, id, isRunning, ranMs } = Object(value) as Partial<Place>
+    return (
+      isObject(ranMs) &&
+      Number.isSafeInteger(ticket) &&
+      typeof id === 'string' &&
+      typeof isRunning === 'boolean'
+    )
   },
 })
 
@@ -57,7 +63,7 @@ export class JobQueue {
    */
   withTimes(own: Place, ranMs: number): Place {
     const ids = this.#rivalsOf(own).map(({ id }) => id)
-    const known = own.ranMs ?? {}
+    const known = own.ranMs
     if (ids.length === Object.keys(known).length && ids.every((id) => id in known)) return own
     return { ...own, ranMs: Object.fromEntries(ids.map((id) => [id, known[id] ?? ranMs])) }
   }
@@ -67,19 +73,17 @@ export class JobQueue {
    * preempted by a waiting one.
    *
    * If two are running, as after a partition, the one that has run longer wins, and both continue
-   * until both run times are published. If a node on 0.4.0 is involved, the lower ticket wins.
+   * until both run times are published.
    */
   mayRun(own: Place): boolean {
     if (!own.isRunning) {
       const others = [...this.#places.values()].filter(({ id }) => id !== own.id)
       return others.every((other) => !other.isRunning && isBefore(own, other))
     }
-    const rivals = this.#rivalsOf(own)
-    const hasTimes = [own, ...rivals].every(({ ranMs }) => ranMs !== undefined)
-    return rivals.every((rival) => {
-      const [ownMs, rivalMs] = [own.ranMs?.[rival.id], rival.ranMs?.[own.id]]
-      if (hasTimes && (ownMs === undefined || rivalMs === undefined)) return true
-      return hasTimes && ownMs !== rivalMs ? Number(ownMs) > Number(rivalMs) : isBefore(own, rival)
+    return this.#rivalsOf(own).every((rival) => {
+      const [ownMs, rivalMs] = [own.ranMs[rival.id], rival.ranMs[own.id]]
+      if (ownMs === undefined || rivalMs === undefined) return true
+      return ownMs === rivalMs ? isBefore(own, rival) : ownMs > rivalMs
     })
   }
 

@@ -10,8 +10,7 @@
  *              ▲───────────────────────┴───────── a further loss ────────┘
  *
  * Both ends count the topic messages, and begin their next association with `resume`. From these
- * two messages, both reach the same decision. A peer up to 0.15.0 resumes only if one of the two
- * nodes stalled, was cut off alone, or stayed a member on a bus. Later releases also resume after a
+ * two messages, both reach the same decision. They also resume after a
  * *split*: a partition in which both nodes kept running and reached other peers. An offline queue
  * that is not resumed, or runs out of time or memory, leaves a gap.
  *
@@ -39,8 +38,8 @@ import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts
  */
 const OFFLINE_QUEUES_SHARE = 2 * TOPICS_SHARE
 /**
- * The last field of the `resume` message. It signals that this release also replays messages after
- * a partition in which both nodes still reached other peers.
+ * The last field of the `resume` message. This release does not read it, but without it a node of
+ * 0.16.0 discards its queue after a split.
  */
 const RESUMES_SPLITS = true
 
@@ -281,14 +280,12 @@ export class OfflineQueues implements Feature {
    *   gap
    */
   #resume(offline: OfflineQueue, association: Association, fields: Fields): boolean {
-    const [type, series, heard, firstKept, lastRef, hasStalled, defersReplay, resumesSplits] =
-      fields
+    const [type, series, heard, firstKept, lastRef, hasStalled, defersReplay] = fields
     const { holder, queue, listeners } = offline
     if (type !== MESSAGE.resume || series !== holder.series) return false
     if (!isCount(heard) || !isCount(firstKept) || !isCount(lastRef)) return false
     if (heard < queue.sent.first || holder.heard < firstKept) return false
     const isSplit = !offline.hasStalled && hasStalled !== true
-    if (isSplit && resumesSplits !== RESUMES_SPLITS) return false
     // Detect whether this continues an interrupted replay that followed a partition.
     const continuesSplit = holder.hasResumedSplit && this.replays.isIncomplete(holder)
     association.hasResumedSplit = isSplit || continuesSplit

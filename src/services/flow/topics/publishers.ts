@@ -213,7 +213,7 @@ export class Publishers implements Feature, TopicSender {
   received(association: Association, { fields }: Message): boolean {
     const { 0: type, 1: field, 2: isFirm } = fields
     if (type === MESSAGE.hold && typeof field === 'boolean')
-      this.queueOf(association)?.obey(field, isFirm)
+      this.queueOf(association)?.hold(field, isFirm === true)
     else if (type === MESSAGE.receipt && isCount(field)) {
       this.queueOf(association)?.confirm(field)
       this.confirmations.checkSoon()

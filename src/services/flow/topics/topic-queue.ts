@@ -17,7 +17,7 @@ import type { Association, Loss, OrderedWriter } from '../association/associatio
 import { type Bytes, CellQueue, type Room, copyOf, excessOf } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
-import { CELL_BYTES, HOLD_BYTES, LAST_BYTES } from './backlog.ts'
+import { CELL_BYTES, LAST_BYTES } from './backlog.ts'
 import { SentCells } from './sent-cells.ts'
 import {
   dropCountFields,
@@ -202,16 +202,6 @@ export class TopicQueue implements OrderedWriter {
     countIn(this.#dropped, topic, count)
     this.#hasGap = true
     this.written()
-  }
-
-  /**
-   * Applies the peer's `hold` (backpressure) message. A firm `hold` binds even a closing node, but
-   * peers before 0.14.0 omit that flag. Their `hold` is taken as firm if this node has sent too
-   * little to cause it: an earlier process with this pid must have filled the peer's backlog.
-   */
-  obey(isHeld: boolean, isFirm: unknown): void {
-    const sentBytes = this.position - this.#queue.bytes + this.sent.count * CELL_BYTES
-    this.hold(isHeld, typeof isFirm === 'boolean' ? isFirm : sentBytes <= HOLD_BYTES)
   }
 
   /**

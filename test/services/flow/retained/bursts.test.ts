@@ -1,7 +1,6 @@
 /** A fetch passes the backlog of a retained topic, and must take nothing from its listeners. */
 import { describe, expect, it, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
-import { FEATURE, FEATURES } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import * as testing from '../../../../src/testing.ts'
 import { burstOf, recordBurst } from '../../../compatibility/fixtures/bursts.js'
@@ -89,17 +88,6 @@ describe('a running listener', () => {
       world.run(1_500)
       world.crash(1)
       world.run(6_000)
-      expect(heard()).toMatch(/^0 1 2 .* missed \(99\)$/)
-    })
-  })
-
-  it('ends on the last value if the publisher does not say what it has queued', () => {
-    withSlowLink(({ world, listen, publish }) => {
-      const { directory } = flowOf('test', world.node(1))
-      Object.defineProperty(directory, 'features', { value: FEATURES & ~FEATURE.queued })
-      const heard = listen(2)
-      publish()
-      world.run(2_000)
       expect(heard()).toMatch(/^0 1 2 .* missed \(99\)$/)
     })
   })

@@ -5,7 +5,6 @@ import { map } from 'rxjs'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { seededRandom } from '../../../../src/common/base/seeded-random.ts'
 import * as rx from '../../../../src/index.ts'
-import { FEATURE, FEATURES } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { FETCH } from '../../../../src/services/flow/retained/fetching/fetch.ts'
 import { retainedTopicOf } from '../../../../src/services/flow/retained/retained-topics.ts'
@@ -119,16 +118,6 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
       world.run(1)
       expect([fetchRequestsAfter([1]), subjects(2).length, subjects(3).length]).toEqual([0, 301, 301])
     }))
-
-  it.each([1, 3])('a close causes a repair at once if node %i knows no farewell', (older) =>
-    run(({ on, flow, start, fetchRequestsAfter }) => {
-      Object.defineProperty(flow(older).directory, 'features', { value: FEATURES & ~FEATURE.farewell })
-      start()
-      const versions = on(2, (node) => rx.presenceList(node, { kind: 'presence', name: FETCH.name, value: t.number })).values
-      expect(fetchRequestsAfter([1], 1_000)).toBeGreaterThanOrEqual(2)
-      expect(versions.at(-1)!.map(({ value }) => value > 0)).toEqual([true, true])
-    }),
-  )
 
   it.each([0, 200, 5_000])('a keeper that a close of %i ms has missed gets the last write from another', (closeTimeoutMs) =>
     run(

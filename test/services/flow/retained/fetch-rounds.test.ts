@@ -82,10 +82,10 @@ it('the first fetch round asks all keepers for a count, then one and then the ot
   )
   host.history.forget('a')
   host.history.add(entry(5, 4, 2))
-  // These keepers answer as 0.6.0 does.
-  answer(counts[0], fetched(2, 3, 250))
-  answer(counts[1], fetched(3, 1))
-  answer(counts[2])
+  for (const [at, { pid, values }] of counts.entries()) {
+    values.next([pid, processOf(pid), 100, undefined, 0, at < 2 ? 1 : 0])
+    values.complete()
+  }
   const first = take()
   answer(first[0], fetched(2, 3, 250), fetched(2, 8, 60_000))
   const others = take()
@@ -206,7 +206,6 @@ it('32 fetch rounds run at a time, first ones before others, and none of a feed 
 
 it.each([
   ['this release', 0, ['e f']],
-  ['0.5.0', undefined, ['b', 'c', 'd', 'e', 'f']],
 ])(
   'feeds share fetch requests as far as a message has room, and a node of %s understands them',
   (_, version, further) => {

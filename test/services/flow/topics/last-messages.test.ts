@@ -1,7 +1,6 @@
 /** What a closing publisher hands to a listener that has asked it to hold back, and what it reports. */
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { type TopicDefinition, defineTopic, listen, publishOne } from '../../../../src/index.ts'
-import { Association } from '../../../../src/services/flow/association/association.ts'
 import { MESSAGE } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { AnyNews, cluster, upTo } from '../cluster.ts'
@@ -77,11 +76,10 @@ it('a retained topic gets one warning, whether or not its listener retains it', 
 
 it.each([
   ['says when its hold is firm', 3],
-  ['is of 0.13.0', 1],
 ])(
   'scripts with one pid never block the thread of a listener that %s',
   { tags: 'slow' },
-  (kind, fitting) => {
+  (_kind, fitting) => {
     cluster(
       (on, world) => {
         const heard = on(2, (node) => listen(node, AnyNews))
@@ -90,13 +88,6 @@ it.each([
         Object.assign(slicer, {
           begin: () => false,
           defer: (job: () => void) => world.at(world.nowMs + 50, () => world.as(2, job)),
-        })
-        const { send } = Association.prototype
-        const spy = vi.spyOn(Association.prototype, 'send')
-        onTestFinished(() => spy.mockRestore())
-        spy.mockImplementation(function (this: Association, fields, ...rest) {
-          const isOld = fields[0] === MESSAGE.hold && kind.includes('0.13.0')
-          send.call(this, isOld ? fields.slice(0, 2) : fields, ...rest)
         })
         const warnings = [1, 2, 3, 4, 5].map(() => {
           const own = warningsOf(world.node(1))

@@ -140,23 +140,6 @@ describe.each(['partition 1,3|2,4', 'cut 1-2', 'cut 1>2', 'cut 2>1'])('after "%s
       {},
       4,
     ))
-
-  it('there is a gap if the `resume` of the peer lacks its last field, as up to 0.15.0', () =>
-    run(
-      (all) => {
-        for (const pid of [1, 2]) {
-          const offlineQueues = flowOf('test', all.world.node(pid)).offlineQueues!
-          const received = offlineQueues.received.bind(offlineQueues)
-          offlineQueues.received = (from, message) =>
-            received(from, { ...message, fields: message.fields.slice(0, 7) })
-        }
-        const heard = split(all)
-        expect([heard.gaps, heard.values.includes(79)]).toEqual([[LOST], false])
-        expect(all.warnings).toEqual([expect.stringMatching(/it was cut off/)])
-      },
-      {},
-      4,
-    ))
 })
 
 it('a listener that opens during a split learns of its end, even if nothing was kept', () =>

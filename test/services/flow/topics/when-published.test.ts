@@ -2,8 +2,7 @@
 import { NEVER, concat, defer, map, range, repeat, take, takeUntil, takeWhile, tap } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
-import { FEATURE, MESSAGE, PacketWriter } from '../../../../src/services/flow/association/packet.ts'
-import { Directory } from '../../../../src/services/flow/directory/directory.ts'
+import { MESSAGE, PacketWriter } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { World } from '../../../../src/testing.ts'
 import { onBus } from '../bus/on-bus.ts'
@@ -40,11 +39,6 @@ function countQuestions() {
   onTestFinished(() => spy.mockRestore())
   return () =>
     spy.mock.calls.filter(([one]) => one[0] === MESSAGE.receipt && one.length === 1).length
-}
-
-function limitFeatures(features: number) {
-  const spy = vi.spyOn(Directory.prototype, 'features', 'get').mockReturnValue(features)
-  onTestFinished(() => spy.mockRestore())
 }
 
 function hold(world: World, isHeld: boolean) {
@@ -361,34 +355,6 @@ describe('a node that closes slowly', () => {
       closeSlowly(on, world)
       expect(send(on, 1, 100)).toEqual([false])
     }))
-
-  it('counts as closing without saying so, if it is gone within a second', () => {
-    limitFeatures(FEATURE.farewell)
-    cluster(
-      (on, world) => {
-        closeSlowly(on, world)
-        expect(send(on, 1, 1_500)).toEqual([false])
-      },
-      { limits: { closeTimeoutMs: 500 } },
-    )
-  })
-})
-
-it('an unsubscribed listener counts for a second if its node cannot say that it stays', () => {
-  limitFeatures(FEATURE.farewell)
-  cluster((on) => {
-    on(2, (node) => rx.listen(node, AnyNews).pipe(take(1)), 1_000)
-    expect(send(on, 2, 1_500)).toEqual([true])
-  })
-})
-
-it('a peer that is too old for receipts gives false, and is not asked', () => {
-  limitFeatures(FEATURE.hold | FEATURE.part)
-  const questions = countQuestions()
-  cluster((on) => {
-    const heard = follow(on, 2)
-    expect([send(on), send(on), heard.values.length, questions()]).toEqual([[false], [false], 2, 0])
-  })
 })
 
 it('asks behind the messages that are held, and is false at the timeout', () =>

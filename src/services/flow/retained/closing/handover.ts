@@ -10,7 +10,7 @@
 import { Subscription, filter, first, interval, race, take, timer } from 'rxjs'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Association, Loss } from '../../association/association.ts'
-import { FEATURE, MESSAGE } from '../../association/packet.ts'
+import { MESSAGE } from '../../association/packet.ts'
 import type { Flow } from '../../flow.ts'
 import type { FeedHost } from '../feeds/feed.ts'
 import type { Origin } from '../history/entry.ts'
@@ -169,12 +169,12 @@ export class Handover {
   }
 
   /**
-   * Returns the association (session) with a process, or undefined if there is none or its release
-   * does not support `farewell` messages.
+   * Returns the association (session) with a process, or undefined if there is none or its first
+   * `mark` has yet to arrive.
    */
   partnerOf({ pid, incarnation }: Origin): Association | undefined {
     const to = this.#flow.mesh.peers.get(pid)?.association
-    return to?.incarnation === incarnation && to.features & FEATURE.farewell ? to : undefined
+    return to?.incarnation === incarnation && to.features !== 0 ? to : undefined
   }
 
   /**

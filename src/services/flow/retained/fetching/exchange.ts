@@ -35,10 +35,7 @@ const SILENCE_MS = GRACE_MS
  * checksums.
  */
 const REQUEST_BYTES = 1_024
-/**
- * The most concurrent requests to a peer on release 0.5.0, which needs one request per pattern.
- * That release applies the same limit to its own requests.
- */
+/** The most concurrent requests to one peer. */
 const REQUESTS_MAX = 32
 
 /** What `Exchange` needs from its retained topic. */
@@ -50,7 +47,7 @@ export interface ExchangeHost {
 
 /**
  * Fetches some patterns from any number of peers. That takes one stream per peer, or more if the
- * patterns do not fit in one message, or the peer runs 0.5.0.
+ * patterns do not fit in one message.
  */
 export class Exchange {
   /**
@@ -79,7 +76,7 @@ export class Exchange {
 
   /**
    * Asks a peer how many entries a fetch would return. A count of 0 means that nothing differs, so
-   * no fetch is needed. Any other count is a lower bound, and is always 1 from a peer before 0.7.0.
+   * no fetch is needed. Any other count is a lower bound.
    */
   count(pid: Pid): Observable<{ readonly head: Fetched; readonly count: number }> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
@@ -88,10 +85,9 @@ export class Exchange {
       timeout({ each: SILENCE_MS, scheduler: this.#mesh.environment.scheduler }),
       take(2),
       toArray(),
-      map(([head, ...entries]) => {
+      map(([head]) => {
         if (head === undefined) throw new ClusterError('REPLY_INVALID', 'the answer is empty')
-        const isWhole = others.length === 0 && (more === undefined || head[4] !== undefined)
-        return { head, count: Math.max(head[5] ?? entries.length, isWhole ? 0 : 1) }
+        return { head, count: Math.max(head[5] ?? 0, others.length === 0 ? 0 : 1) }
       }),
     )
   }
@@ -105,8 +101,7 @@ export class Exchange {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
     return this.#fetch(pid, first, headTimeoutMs).pipe(
       concatMap((head) => {
-        const takesBatches = head[4] !== undefined
-        return from(takesBatches ? others : this.#patterns.slice(1).map((one) => [one])).pipe(
+        return from(others).pipe(
           mergeMap((patterns) => this.#fetch(pid, patterns), REQUESTS_MAX),
           tap(([, incarnation]) => {
             if (incarnation !== head[1])

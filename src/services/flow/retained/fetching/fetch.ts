@@ -43,9 +43,9 @@ const SUMS = new WeakMap<readonly Entry[], readonly number[]>()
  * A fetch request.
  *
  * - `sums`: checksums of the caller's entries, so that matching buckets are not sent.
- * - `more`: further patterns, separated by spaces. Release 0.5.0 ignores it.
- * - `fineSums`: finer checksums, which replace `sums`. Releases before 0.7.0 ignore it.
- * - `isCounting`: asks only for the number of entries that differ. Releases before 0.7.0 ignore it.
+ * - `more`: further patterns, separated by spaces.
+ * - `fineSums`: finer checksums, which replace `sums`.
+ * - `isCounting`: asks only for the number of entries that differ.
  */
 export type FetchRequest = readonly [
   topic: string,
@@ -59,7 +59,7 @@ export type FetchRequest = readonly [
  * One value of the answer to a fetch. The first value is the *head*, which has the responder's
  * clock and no `cell`. All later values are entries. A head may also have:
  *
- * - `version`: the responder's version, as in `KEEPERS`. It also shows that `more` was understood.
+ * - `version`: the responder's version, as in `KEEPERS`.
  * - `count`: the number of entries that differ, if the request set `isCounting`.
  * - `queuedSince`: the first timestamp that the responder has yet to send live to the caller.
  */

@@ -10,7 +10,6 @@ import { isCount } from '../../../../common/base/fields.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Association } from '../../association/association.ts'
 import type { Bytes } from '../../association/cells.ts'
-import { FEATURE } from '../../association/packet.ts'
 import type { Flow } from '../../flow.ts'
 import { stampIn, topicMatcher, tryFieldsOf } from '../../topics/topic-cell.ts'
 import type { Origin } from '../history/entry.ts'
@@ -20,7 +19,6 @@ import type { Origin } from '../history/entry.ts'
  * sent to a peer.
  */
 export function queuedSince(flow: Flow, topic: string, to: Association): number | undefined {
-  if ((to.features & FEATURE.queued) === 0) return undefined
   const queue = flow.publishers.queueOf(to)
   return (
     firstStamp(flow, topic, queue?.has(topic) ? queue.cells() : []) ??
@@ -33,25 +31,13 @@ export function queuedSince(flow: Flow, topic: string, to: Association): number 
  * backlog.
  */
 export function waitingSince(flow: Flow, topic: string, pid: Pid): number | undefined {
-  // Ignore the backlog of a publisher older than 0.14.0. Such a publisher obeys backpressure
-  // (`hold`) even while closing, so slow listeners would delay its close.
-  return isOlder(flow, pid) ? undefined : firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
+  return firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
 }
 
-/** Returns whether a process is connected, and its release can report what it has queued. */
+/** Returns whether a process is connected, and so may have messages queued for this node. */
 export function mayBeSending(flow: Flow, { pid, incarnation }: Origin): boolean {
   const link = flow.mesh.listen().link(pid)
-  const isConnected = link?.incarnation === incarnation && link.isMainUp && link.state !== 'away'
-  return isConnected && !isOlder(flow, pid)
-}
-
-/**
- * Returns whether a peer runs a release before 0.14.0. It is false until the peer has announced its
- * features.
- */
-function isOlder({ mesh }: Flow, pid: Pid): boolean {
-  const features = mesh.peers.get(pid)?.association?.features ?? 0
-  return features !== 0 && (features & FEATURE.queued) === 0
+  return link?.incarnation === incarnation && link.isMainUp && link.state !== 'away'
 }
 
 /**

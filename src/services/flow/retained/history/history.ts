@@ -14,9 +14,7 @@ import { SubjectIndex } from './subject-index.ts'
 /** The overhead in bytes that each subject adds to its entries, for the `retainBytes` limit. */
 const SUBJECT_BYTES = 768
 /**
- * The fraction of `retainBytes` above which tombstones that no peer needs are dropped. The rest is
- * headroom for peers on release 0.6.0, which keep fetched tombstones until they have checked that
- * themselves.
+ * The fraction of `retainBytes` above which tombstones that no peer needs are dropped.
  */
 const TOMBSTONES_SHARE = 0.75
 /**

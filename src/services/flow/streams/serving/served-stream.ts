@@ -10,7 +10,6 @@ import { CallContext } from '../../../../common/handlers/handler-context.ts'
 import { type Association, PEER_BYTES_MAX, type Writer } from '../../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue, copyOf } from '../../association/cells.ts'
 import {
-  FEATURE,
   type Fields,
   MESSAGE,
   PACKET_BYTES,
@@ -273,7 +272,7 @@ export class ServedStream implements Writer, Demand {
       this.#sent++
       this.#sentBytes += bytes
       counters.valuesSent++
-      if (association.window.isTooLarge(bytes) && (association.features & FEATURE.part) !== 0) {
+      if (association.window.isTooLarge(bytes)) {
         this.#rest = cell
         return
       }

@@ -38,10 +38,7 @@ import type { ServedStream } from './served-stream.ts'
  * round trip of 100 ms at 2,500 calls per second.
  */
 const LATE_MAX = 256
-/**
- * A `cancel` after this fraction of the call's time is taken as a timeout. Version 0.5.0 sends no
- * reason.
- */
+/** A `cancel` after this fraction of the call's time is taken as a timeout. */
 const NEAR_DEADLINE = 0.9
 
 /**

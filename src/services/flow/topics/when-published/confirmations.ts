@@ -16,20 +16,11 @@ import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { runTask } from '../../../../common/ports/environment.ts'
 import type { Association } from '../../association/association.ts'
 import type { Mesh } from '../../association/mesh.ts'
-import { FEATURE, SAYS_IF_CLOSING } from '../../association/packet.ts'
 import type { Directory } from '../../directory/directory.ts'
 import type { Rendezvous } from '../rendezvous.ts'
 import type { TopicQueue } from '../topic-queue.ts'
 import { AbsentListeners } from './absent-listeners.ts'
 import { PossibleLosses } from './possible-losses.ts'
-
-/**
- * How long to wait for a peer's `bye` after its listener has left, if the peer's release is too old
- * to signal that it is closing. The `bye` normally follows within milliseconds.
- */
-const GOODBYE_MS = 1_000
-/** A peer that has either of these feature bits answers requests for delivery receipts. */
-const ANSWERS_RECEIPTS = FEATURE.resume | FEATURE.farewell
 
 /** The listeners of one topic on one node. */
 interface Receiver {
@@ -77,10 +68,9 @@ export class Confirmations {
   readonly #receivers = new Map<string, Map<Association, Receiver>>()
   /**
    * The receivers whose last listener left with unconfirmed messages. Each stays here until its
-   * node signals whether it is closing. If the node's release cannot signal that, the value is a
-   * timeout.
+   * node signals whether it is closing.
    */
-  readonly #leaving = new Map<Receiver, Subscription | undefined>()
+  readonly #leaving = new Set<Receiver>()
   readonly #possibleLosses: PossibleLosses
   readonly #absent: AbsentListeners
   /** The pending `whenPublished` calls of each topic, oldest first. */
@@ -192,10 +182,7 @@ export class Confirmations {
     const receiver = this.#receivers.get(topic)?.get(to)
     if (receiver === undefined || --receiver.patterns > 0) return
     if (!isWithdrawn || !this.#mayLack(receiver)) return this.#forget(receiver)
-    const { scheduler } = this.#mesh.environment
-    const saysIfClosing = (to.features & SAYS_IF_CLOSING) !== 0
-    const forget = (): void => this.#forget(receiver)
-    this.#leaving.set(receiver, saysIfClosing ? undefined : scheduler.schedule(forget, GOODBYE_MS))
+    this.#leaving.add(receiver)
   }
 
   /**
@@ -203,7 +190,7 @@ export class Confirmations {
    * listeners that it has just removed may have missed messages, so `whenPublished` is false.
    */
   marked(from: Association, isClosing: boolean): void {
-    for (const receiver of this.#leaving.keys()) {
+    for (const receiver of this.#leaving) {
       if (receiver.to !== from) continue
       if (isClosing) this.fail(receiver.topic)
       this.#forget(receiver)
@@ -243,8 +230,7 @@ export class Confirmations {
     waiter.ends = open.map((receiver) => [receiver, endAfter(receiver, last)])
     for (const [receiver, position] of waiter.ends) {
       const { to, queue } = receiver
-      const canAnswer = (to.features & ANSWERS_RECEIPTS) !== 0 && !this.#rendezvous.isStale(to.pid)
-      if (canAnswer) queue.askBehind({ topic, position, turn })
+      if (!this.#rendezvous.isStale(to.pid)) queue.askBehind({ topic, position, turn })
       else {
         receiver.end = 0
         this.fail(topic)
@@ -291,7 +277,6 @@ export class Confirmations {
   }
 
   #stopLeaving(receiver: Receiver): void {
-    this.#leaving.get(receiver)?.unsubscribe()
     this.#leaving.delete(receiver)
   }
 }
