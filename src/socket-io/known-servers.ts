@@ -8,11 +8,6 @@ const SILENT_BEATS_MAX = 2
 interface Known {
   readonly pid: Pid
   silentBeats: number
-  /**
-   * Whether the adapter's hub is known to understand rosters (lists of adapters). Older releases
-   * need one heartbeat per adapter.
-   */
-  readsRosters: boolean
 }
 
 /** The adapters that a hub has discovered from incoming messages, by namespace. */
@@ -26,12 +21,6 @@ export class KnownServers {
   constructor(onRemoved: (uid: ServerId, isLost: boolean) => void, onBreak: () => void) {
     this.#onBreak = onBreak
     this.#onRemoved = onRemoved
-  }
-
-  get allReadRosters(): boolean {
-    for (const servers of this.#namespaces.values())
-      for (const { readsRosters } of servers.values()) if (!readsRosters) return false
-    return true
   }
 
   /** Returns the adapters of a namespace, except `uid`. */
@@ -59,24 +48,9 @@ export class KnownServers {
     this.#broken.delete(pid)
   }
 
-  /**
-   * Returns whether a node has an adapter for a namespace, but has sent no roster (adapter list)
-   * for it. Older releases never send one.
-   */
-  hasOlder(nsp: string, pid: Pid): boolean {
-    const servers = [...(this.#namespaces.get(nsp)?.values() ?? [])]
-    return servers.some((one) => one.pid === pid && !one.readsRosters)
-  }
-
-  heard(nsp: string, uid: ServerId, pid: Pid, readsRosters: boolean): void {
+  heard(nsp: string, uid: ServerId, pid: Pid): void {
     const servers = this.#namespaces.get(nsp) ?? new Map<ServerId, Known>()
-    const known = servers.get(uid)
-    if (known === undefined) {
-      this.#namespaces.set(nsp, servers.set(uid, { pid, silentBeats: 0, readsRosters }))
-      return
-    }
-    known.silentBeats = 0
-    known.readsRosters ||= readsRosters
+    this.#namespaces.set(nsp, servers.set(uid, { pid, silentBeats: 0 }))
   }
 
   /**

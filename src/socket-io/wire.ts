@@ -26,7 +26,7 @@ import { type Packed, isPacked } from './packing.ts'
 const ALL = 'all'
 /** A sender with this uid does not count as a server that answers. */
 export const EMITTER_UID = 'emitter'
-/** The heartbeat interval of Socket.IO's own adapters. Older releases rely on it. */
+/** The heartbeat interval of Socket.IO's own adapters. */
 const HEARTBEAT_MS = 5_000
 /**
  * Maximum number of adapters per heartbeat, to keep it at a few kilobytes, below any usual
@@ -37,10 +37,7 @@ const ROSTER_LENGTH = 64
 /** The namespace and the uid of an adapter. */
 export type Name = readonly [nsp: string, uid: base.ServerId]
 
-/**
- * A list of a hub's adapters, sent in parts as heartbeat data. Older releases send null, and ignore
- * it.
- */
+/** A list of a hub's adapters, sent in parts as heartbeat data. */
 interface Roster {
   readonly names?: readonly Name[]
   readonly isLast?: boolean
@@ -98,16 +95,13 @@ export class Wire {
     return this.#unconfirmed.size > 0
   }
 
-  /** Returns whether the running servers of a namespace are known. */
-  knows(nsp: string): boolean {
+  /** Returns whether the running servers are known. */
+  knows(): boolean {
     if (this.isWaking) return false
     if (this.#lookup === undefined) return true
     const { isReady, answered } = this.#lookup
     const nodes = this.flow.publishers.listenersOf(this.#topic.name, ALL)
-    return (
-      isReady &&
-      nodes.every(({ pid }) => answered.has(pid) || this.#host.servers.hasOlder(nsp, pid))
-    )
+    return isReady && nodes.every(({ pid }) => answered.has(pid))
   }
 
   endLookup(): void {
@@ -195,7 +189,7 @@ export class Wire {
   #greet(subject: string = ALL): void {
     if (this.flow.isEnded) return
     this.send(['', EMITTER_UID, base.MessageType.INITIAL_HEARTBEAT, '{}', []], subject)
-    this.#sendRoster(false, subject)
+    this.#sendRoster(subject)
   }
 
   #onWoken(): void {
@@ -226,13 +220,12 @@ export class Wire {
     // first.
     if (index === 1) this.endLookup()
     this.#host.servers.beat()
-    this.#sendRoster(!this.#host.servers.allReadRosters)
+    this.#sendRoster()
     this.#host.onHeartbeat()
   }
 
-  #sendRoster(isAlsoForOlder: boolean, subject: string = ALL): void {
+  #sendRoster(subject: string = ALL): void {
     const rest = this.#host.names()
-    if (isAlsoForOlder) for (const name of rest) this.announce(name, {}, subject)
     do {
       const names = rest.splice(-ROSTER_LENGTH)
       this.announce(['', EMITTER_UID], { names, isLast: rest.length === 0 }, subject)
@@ -242,17 +235,16 @@ export class Wire {
   #receive(pid: Pid, packed: Packed): void {
     const [nsp, uid, type, json] = packed
     const { servers } = this.#host
-    if (type === base.MessageType.INITIAL_HEARTBEAT)
-      return this.#sendRoster(json === 'null', `${pid}`)
+    if (type === base.MessageType.INITIAL_HEARTBEAT) return this.#sendRoster(`${pid}`)
     if (type === base.MessageType.ADAPTER_CLOSE) return servers.remove(nsp, uid, false)
     const isHeartbeat = type === base.MessageType.HEARTBEAT
-    if (uid !== EMITTER_UID) servers.heard(nsp, uid, pid, isHeartbeat && json !== 'null')
-    if (isHeartbeat) this.#onRoster(pid, (JSON.parse(json) as Roster | null) ?? {})
+    if (uid !== EMITTER_UID) servers.heard(nsp, uid, pid)
+    if (isHeartbeat) this.#onRoster(pid, JSON.parse(json) as Roster)
     else this.#host.onMessage(pid, packed)
   }
 
   #onRoster(pid: Pid, { names = [], isLast = false }: Roster): void {
-    for (const [nsp, uid] of names) this.#host.servers.heard(nsp, uid, pid, true)
+    for (const [nsp, uid] of names) this.#host.servers.heard(nsp, uid, pid)
     if (isLast && !this.#ungreeted.has(pid)) this.#stopAwaiting(pid)
     const lookup = this.#lookup
     if (isLast) lookup?.answered.add(pid)
@@ -262,7 +254,7 @@ export class Wire {
     // in this task.
     runTask(this.flow.mesh.environment, () => {
       lookup.isDue = false
-      if (this.knows('')) this.endLookup()
+      if (this.knows()) this.endLookup()
       else this.#host.onFound()
     })
   }

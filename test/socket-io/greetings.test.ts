@@ -1,16 +1,12 @@
 /** How servers learn of each other between their heartbeats, and what that costs the others. */
-import { defineTopic, listen, publishOne } from 'rx-cluster'
 import { createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
 import { noop } from 'rxjs'
 import { Server } from 'socket.io'
-import { MessageType } from 'socket.io-adapter'
 import { describe, expect, it } from 'vitest'
 import { flowOf } from '../../src/services/flow/flow.ts'
-import { isPacked } from '../../src/socket-io/packing.ts'
 import { withBus } from '../services/flow/simulated-bus.ts'
 
-const Topic = defineTopic({ name: 'socket.io', value: isPacked })
 
 const serve = (world: AsyncWorld, pid: number) =>
   world.as(pid, (node) => new Server({ adapter: createAdapter(node, { missed: noop }) }))
@@ -49,16 +45,3 @@ describe.each(['mesh', 'bus', 'bus with a roster'])('on a %s', (fabric) => {
     expect(await heardOf(4, lose)).toBe(0)
   })
 })
-
-it('a node that reads no roster gets a heartbeat of each namespace when it greets', () =>
-  simulateAsync({ peers: 2, connected: true }, async (world) => {
-    serve(world, 1).of('/admin')
-    await world.sleep(500)
-    const namespaces: string[] = []
-    world.as(2, (node) => {
-      listen(node, Topic, '2').subscribe(({ msg }) => namespaces.push(msg[0]))
-      publishOne(node, Topic, 'all', ['', 'emitter', MessageType.INITIAL_HEARTBEAT, 'null', []])
-    })
-    await world.sleep(500)
-    expect(namespaces).toEqual(['/', '/admin', ''])
-  }))

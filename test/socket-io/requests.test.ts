@@ -1,11 +1,10 @@
 /** How long requests wait, and for whom, in virtual time. */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { defineTopic, handle, listen, oneOf, publishOne, request } from 'rx-cluster'
+import { defineTopic, handle, listen, oneOf, request } from 'rx-cluster'
 import { type AdapterOptions, createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
 import { firstValueFrom } from 'rxjs'
 import { Server } from 'socket.io'
-import { MessageType } from 'socket.io-adapter'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { flowOf } from '../../src/services/flow/flow.ts'
 import { isPacked } from '../../src/socket-io/packing.ts'
@@ -222,7 +221,7 @@ it('a server that sends its heartbeats is never forgotten', () =>
     }
   }))
 
-it('namespaces share their heartbeats, except beside a node that reads no roster', () =>
+it('namespaces share their heartbeats', () =>
   run(async ({ world, serve }) => {
     const servers = [serve(1), serve(2)]
     for (const io of servers) for (let index = 1; index < 100; index++) io.of(`/${index}`)
@@ -235,8 +234,6 @@ it('namespaces share their heartbeats, except beside a node that reads no roster
       return [heard.length, await servers[0]!.of('/7').adapter.serverCount()]
     }
     expect(await state(31_000)).toEqual([2, 2])
-    world.as(3, (node) => publishOne(node, Topic, 'all', ['/7', 'older', MessageType.HEARTBEAT, 'null', []]))
-    expect([await state(0), await state(10_000)]).toEqual([[102, 3], [2, 2]])
   }))
 
 /** Gives a server a client, and returns a function by which that acknowledges all events. */

@@ -2,7 +2,7 @@
  * Batches events during a flood, because a call costs more than a small event. An instance starts a
  * whole batch at once, so a pattern is batched only once its events are being confirmed quickly.
  */
-import { Observable, type Subscriber, Subscription, isEmpty } from 'rxjs'
+import { Observable, type Subscriber, Subscription } from 'rxjs'
 import { invalidRequest } from '../../common/handlers/reply-error.ts'
 import type { Envelope } from '../../common/model/envelope.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
@@ -23,7 +23,7 @@ const FLOOD_EVENTS = 256
 const FLOOD_MS = 100
 /** How long batching stays on after a flood, so that the next burst is batched from its start. */
 const PROOF_MS = 5_000
-/** How long batching stays off after a batch is refused, as by an older release during a deploy. */
+/** How long batching stays off after a batch is refused. */
 const REFUSED_MS = 60_000
 
 /** Returns the call that sends one packet. */
@@ -92,8 +92,6 @@ export class EventBatches {
     }
     subscriber.add(call)
     const sent = callOf(isBatch ? batchOf(members) : text, attempts).subscribe({
-      // A reply means that an older release has no batch handler, so resend the events singly.
-      next: () => isBatch && sendEach(),
       error: (error: unknown) => {
         if (isBatch && isClusterError(error, 'NOT_DELIVERED')) return sendEach()
         for (const member of members) member.subscriber.error(error)
@@ -101,30 +99,20 @@ export class EventBatches {
       complete: () => {
         for (const member of members) member.subscriber.complete()
         run.count += members.length
-        if (run === this.#run && run.count >= FLOOD_EVENTS) this.#checkFlood(callOf)
+        if (run === this.#run && run.count >= FLOOD_EVENTS) this.#checkFlood()
       },
     })
     if (!sent.closed) for (const member of members) member.attempts.latest = attempts.latest
     call.add(sent)
   }
 
-  #checkFlood(callOf: CallOf): void {
+  #checkFlood(): void {
     const run = this.#run
     const nowMs = this.#environment.monotonicMs()
     const isFlood = nowMs - run.sinceMs < FLOOD_MS && nowMs - this.#refusedMs > REFUSED_MS
     run.count = 0
     run.sinceMs = nowMs
-    if (!isFlood || OPERATIONS.request.hasSubscribers) return
-    const extend = (): void => void (run.floodEndMs = this.#environment.monotonicMs() + PROOF_MS)
-    if (nowMs < run.floodEndMs) return extend()
-    // Probe with an empty batch first. If a real batch were refused, later events would overtake
-    // it.
-    callOf(batchOf([]), { provider: undefined, latest: undefined })
-      .pipe(isEmpty())
-      .subscribe({
-        next: (isTaken) => (isTaken ? extend() : this.#onRefused()),
-        error: () => this.#onRefused(),
-      })
+    if (isFlood && !OPERATIONS.request.hasSubscribers) run.floodEndMs = nowMs + PROOF_MS
   }
 
   #onRefused(): void {

@@ -42,7 +42,7 @@ export interface Route {
 }
 
 interface Announced {
-  /** All instances that have announced an entry. Older releases announce none, and are missing. */
+  /** All instances that have announced an entry. */
   readonly owners: Route['owners']
   readonly routes: Map<string, Route>
 }

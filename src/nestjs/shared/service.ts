@@ -53,7 +53,7 @@ export type Timing = Pick<CallSetup, 'timeoutMs' | 'graceMs'>
 
 /**
  * The reserved pattern that `pingCheck` sends. It needs no handler, because any reply proves that
- * an instance is up, even the "no handler" error of an older release.
+ * an instance is up.
  */
 export const PING = 'rx-cluster/ping'
 
