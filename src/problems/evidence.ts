@@ -9,7 +9,7 @@ export type NodeState =
   | 'down'
   | 'unresponsive'
   | 'not opted in'
-  | 'older release'
+  | 'no streams'
   | 'removed'
   | 'no data'
 

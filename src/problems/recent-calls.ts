@@ -1,5 +1,5 @@
 /** Computes rates, error ratios and percentiles from recent call reports. */
-import { type CallReport, type NodeStatus, STATUS_MS } from '../status/node-status.ts'
+import type { CallReport, NodeStatus } from '../status/node-status.ts'
 import { DURATION_BOUNDS_MS } from '../services/flow/call-meters.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { sum } from './format.ts'
@@ -59,12 +59,9 @@ export function callsOf(pid: Pid, statuses: readonly NodeStatus[]): NodeCalls[] 
   return [...byKey.values()].map((sparse) => {
     const reports = sparse.filter((one) => one !== undefined)
     const { side, kind, name } = reports[0] as CallReport
-    const { running = 0, waiting = 0, stuckMs, waitingMs } = sparse.at(-1) ?? {}
+    const { running = 0, waiting = 0, stuckMs = 0, waitingMs = 0 } = sparse.at(-1) ?? {}
     const durations = totals(reports.flatMap((one) => one.durations))
     const ended = sum([...durations.values()])
-    // Releases before 0.6.0 report no `stuckMs` or `waitingMs`, so count consecutive statuses.
-    const streakMs = (key: 'running' | 'waiting'): number =>
-      STATUS_MS * (sparse.length - 2 - sparse.findLastIndex((one) => !one?.[key]))
     return {
       ...{ pid, side, kind, name, running, waiting, ended, durations },
       perSecond: ended / seconds,
@@ -72,8 +69,8 @@ export function callsOf(pid: Pid, statuses: readonly NodeStatus[]): NodeCalls[] 
       errors: totals(reports.flatMap((one) => one.errors)),
       lastError: reports.findLast((one) => one.lastError !== undefined)?.lastError,
       isHung: sparse.slice(-2).every((one) => one?.isHung),
-      stuckMs: stuckMs ?? (ended === 0 ? streakMs('running') : 0),
-      waitingMs: waitingMs ?? streakMs('waiting'),
+      stuckMs,
+      waitingMs,
     }
   })
 }
@@ -118,8 +115,7 @@ function quantile(durations: ReadonlyMap<number, number>, rank: number): number 
 }
 
 /**
- * Returns a placeholder report per handler, which covers idle handlers and releases without call
- * metrics.
+ * Returns a placeholder report per handler, which covers idle handlers.
  */
 function offeredBy({ services, calls }: NodeStatus): CallReport[] {
   return services.flatMap(([service, running]) => {

@@ -115,7 +115,7 @@ it('marks a slow consumer, and not its sender', () => {
 })
 
 const replica = (fields: object) => ({
-  replicas: [{ group: 'g', role: 'leader', state: 'current', voters: [1], ...fields }],
+  replicas: [{ group: 'g', role: 'leader', leader: 1, state: 'current', voters: [1], ...fields }],
 })
 const lock = { name: 'a', holder: 1, heldMs: 90_000, blockedMs: 60_000, waiting: 2 }
 

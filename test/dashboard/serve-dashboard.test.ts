@@ -140,7 +140,7 @@ it('names a node of a release without streams', () => {
   const seen = see(watchNode(world.open(3, [1, 3]), 1))
   world.run(100)
   seen.subscription?.unsubscribe()
-  expect(seen.values.at(-1)?.state).toBe('older release')
+  expect(seen.values.at(-1)?.state).toBe('no streams')
 })
 
 it('measures the round trip of a link that is too busy to send PING', () => {

@@ -29,7 +29,6 @@ describe('the findings', () => {
     ['a node without its replica', [{}, 'no-replica'], [{ type: 'no-replica', pid: 2, next: text('<remove 2>') }]],
     ['an unknown folder', [{}, { state: 'excluded', stateAgeMs: 4 }], [{ type: 'excluded', ageMs: 4, next: '<replace 2>' }]],
     ['a full disk and a lag', [{}, { state: 'disk-full' }, { state: 'behind' }], [{ type: 'disk-full' }, { type: 'behind', problem: text('behind') }]],
-    ['a transfer', [{}, { state: 'behind', problem: 'is receiving 5' }], [{ problem: 'node 2 is receiving 5' }]],
     ['a transfer in other words', [{}, { state: 'behind', isReceiving: true, problem: 'gets 5' }], [{ problem: 'node 2 gets 5' }]],
     ['an election in other words', [LEADERLESS, { ...LEADERLESS, problem: 'waits' }, LEADERLESS], [{ next: text('node 2 waits') }]],
     ['a follower that is cut off', [{}, LEADERLESS], [{ type: 'cut-off', pid: 2 }]],
@@ -77,7 +76,6 @@ describe('the findings', () => {
 
 describe('the problems', () => {
   const lock = (name: string, blockedMs: number, holder: number | null) => ({ name, holder, heldMs: 9_000, blockedMs, waiting: 1 })
-  const OLDER = { commitIndex: undefined, leader: undefined }
   const SILENT = 'not opted in'
 
   it.each<[string, Changes, object[]]>([
@@ -88,8 +86,6 @@ describe('the problems', () => {
     ['a follower, seen alone', [SILENT, {}, SILENT], []],
     ['a follower beside one that is cut off', [SILENT, LEADERLESS, {}], [{ type: 'cut-off', pids: [2] }]],
     ['a replica without a leader, seen alone', [SILENT, LEADERLESS, SILENT], [{ type: 'no-leader' }]],
-    ['replicas of an older release', [OLDER, { ...OLDER, state: 'behind' }, 'down'], [{ type: 'behind' }]],
-    ['an older follower, seen alone', [SILENT, OLDER, 'down'], []],
     ['followers that have lost their leader', [{}, { state: 'behind', leader: undefined }, 'down'], [{ type: 'no-leader' }]],
     ['a learner without its replica', [{ learners: [4] }, {}, {}, { group: undefined }], [{ type: 'no-replica', tone: 'bad', pids: [4] }]],
     ...['starting', 'joining', 'behind', 'recovering', 'removed', 'disk-full', 'excluded', 'failed', 'diverged'].map((state, at): [string, Changes, object[]] => [

@@ -33,7 +33,7 @@ export function Topics({ nodes }: Props): VNode {
     { title: 'Listeners', value: (name) => pidsOf(`heard ${name}`) },
     measure('Published', (name) => total(totals, `published ${name}`)),
     measure('Delivered', (name) => total(totals, `heard ${name}`)),
-    measure('Dropped', (name) => droppedOf(totals, name), badIfAny),
+    measure('Dropped', (name) => total(totals, `missed ${name}`), badIfAny),
     measure('Rejected', (name) => total(totals, `rejected topic ${name}`), badIfAny),
   ]
   return (
@@ -41,16 +41,6 @@ export function Topics({ nodes }: Props): VNode {
       <p class="muted">{DROPPED}</p>
     </List>
   )
-}
-
-/**
- * Counts a topic's dropped messages. Returns null rather than 0 if a listener predates 0.15.0,
- * which added the counter.
- */
-function droppedOf(totals: Totals, name: string): number | null {
-  const listeners = [...(totals.get(`heard ${name}`)?.keys() ?? [])]
-  const isKnown = listeners.every((pid) => totals.get(`missed ${name}`)?.has(pid))
-  return total(totals, `missed ${name}`) || (isKnown ? 0 : null)
 }
 
 export function topicsOf(nodes: readonly NodeView[]): string[] {

@@ -106,11 +106,6 @@ export class ClusterWatch {
 
   #update(node: NodeView): void {
     const { pid, status } = node
-    // Take the host from the status for releases before 0.6.0, recognizable by their missing
-    // `jobs`.
-    const peer = this.#client.peers.value.get(pid)
-    if (peer !== undefined && status?.jobs === undefined)
-      this.#hosts?.add(peer, status?.process?.host)
     if (status === undefined) this.#recent.delete(pid)
     else {
       const isRecent = ({ atMs }: NodeStatus): boolean =>

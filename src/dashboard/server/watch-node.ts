@@ -73,8 +73,8 @@ function explain(error: unknown): Pick<NodeView, 'state' | 'problem'> {
   }
   if (textProperty(cause, 'reason') === 'unsupported') {
     return {
-      state: 'older release',
-      problem: 'its release does not support streams; upgrade the node to watch it',
+      state: 'no streams',
+      problem: 'it runs an implementation that does not support streams',
     }
   }
   return { state: 'no data', problem: messageOf(error) }

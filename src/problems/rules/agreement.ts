@@ -123,8 +123,6 @@ function doubledJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
 
 function idleJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
   const runs = jobRuns(nodes)
-  // Releases before 0.6.0 report their runs, but not their subscribers.
-  const olderRuns = jobRuns(nodes.filter(({ status }) => status?.jobs === undefined))
   const jobs = groupBy(subscribersOf(nodes), ({ group, name }) => `${group} ${name}`)
   return [...jobs].flatMap(([subject, all]) => {
     const { name, group } = all[0] as JobReport
@@ -134,7 +132,7 @@ function idleJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
     // Unless a run is stopping, a standby subscriber implies an owner, even one that does not
     // report here.
     const owners = stopping.length > 0 ? pidsIn('running') : pidsIn('running', 'standby')
-    if (owners.length > 0 || olderRuns.get(name)?.some(({ isRunning }) => isRunning)) return []
+    if (owners.length > 0) return []
     // Restart the timer when a start count changes, since a short job can run between two reports.
     const starts = runs.get(name)?.map(({ started }) => started)
     if (idle.length === 0 || !lasts(`idle ${starts} ${subject}`)) return []

@@ -69,10 +69,6 @@ function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeRe
   const best = leader ?? members.find(({ state }) => state === 'current') ?? (members[0] as Member)
   const surveyed = (member: Member): Surveyed => ({
     ...member,
-    // Releases before 0.5.0 do not report their leader, so assume that they follow the group's
-    // leader.
-    leader:
-      member.commitIndex === undefined && member.state !== 'cut-off' ? leader?.pid : member.leader,
     // Omit a diverged replica's text, as a precaution against showing its data.
     problem: member.state === 'diverged' ? undefined : member.problem,
     warnings: (member.warnings ?? []).map((one) => ({ problem: '', ...one })),
@@ -84,8 +80,7 @@ function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeRe
     if (hasFailed(node?.state)) return { pid, state: 'unreachable' }
     if (node?.status !== undefined) return { pid, state: 'no-replica' }
     const { term, voters } = best
-    const isOlder = best.commitIndex === undefined && best.state === 'current'
-    const followed = leader?.pid ?? best.leader ?? (isOlder ? pid : undefined)
+    const followed = leader?.pid ?? best.leader
     if (followed === undefined) return { pid, state: 'cut-off', role: 'follower', term, voters }
     const role = followed === pid ? 'leader' : 'follower'
     return { pid, state: 'current', role, leader: followed, term, voters }

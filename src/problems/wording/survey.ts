@@ -29,8 +29,7 @@ const NO_MAJORITY = {
     '"store recover --accept-loss" on the newest folder',
 }
 /**
- * Fallbacks for a replica's own text, which may be withheld to protect user data, or be missing in
- * an older release.
+ * Fallbacks for a replica's own text, which may be withheld to protect user data.
  */
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   stalled: 'is not committing, although entries are waiting',
@@ -179,11 +178,11 @@ function phraseOfMember(
       return says('has a folder that the group does not recognize', next)
     }
     case 'failed': {
-      // Releases before 0.8.0 have the error code only in their text.
-      const next = (member.errorCode ?? problem).includes('INVARIANT_VIOLATED')
-        ? 'its folder may have writes that the others lack: to keep them, run "store recover" on it; ' +
-          `to give them up, set it aside, start the node with an empty one, then: ${replace}`
-        : 'fix the cause, then restart the replica'
+      const next =
+        member.errorCode === 'INVARIANT_VIOLATED'
+          ? 'its folder may have writes that the others lack: to keep them, run "store recover" on it; ' +
+            `to give them up, set it aside, start the node with an empty one, then: ${replace}`
+          : 'fix the cause, then restart the replica'
       return ['failed-replica', problem, next]
     }
     case 'diverged': {
@@ -206,10 +205,8 @@ function phraseOfMember(
     case 'cut-off':
       return says('is not hearing from the leader', 'check its links to and from the leader')
     default: {
-      // Releases before 0.6.0 mention a snapshot only in their text.
-      const { isReceiving = problem.startsWith('is receiving') } = member
       const next = 'let it catch up; if this persists, check its log and disk'
-      return says(isReceiving ? problem : `is ${state}`, next)
+      return says(member.isReceiving ? problem : `is ${state}`, next)
     }
   }
 }
