@@ -166,12 +166,10 @@ it('options that would change a write are honoured or refused', async () => {
   for (const [call, ...args] of calls) {
     expect(() => loose[call]!(...args), JSON.stringify(args)).toThrow(`${call}: `)
   }
-  expect(() => loose['transact']!({ then: [{ type: 'put', key: 'a', value: 1 }] })).toThrow('expected { put: key, value }')
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  for (const id of [1, 2]) await first(client.transact({ id, then: [] } as never))
-  expect(warn.mock.calls.filter(([text]) => `${text}`.includes('unknown option "id"'))).toHaveLength(1)
-  // A lock has the number of its lease, and a token that does no harm.
-  await client.withLock('a', (lock) => client.put('a', 1, lock as never), LONG)
+  expect(() => loose['transact']!({ then: [{ type: 'put', key: 'a', value: 1 }] })).toThrow('type: unknown option')
+  for (const options of [{ id: 1 }, { timeToLive: 5 }, { token: 7 }])
+    expect(() => loose['put']!('a', 1, options)).toThrow('unknown option')
+  await client.withLock('a', (lock) => client.put('a', 1, { lease: lock }), LONG)
   await first(client.watchMap().pipe(filter(({ size }) => size === 0)))
 })
 

@@ -21,7 +21,7 @@ import { KeyCalls } from './keys/key-calls.ts'
 import type { KeySetup } from './keys/key-steps.ts'
 import type { UpdateQueue } from './update-once/update-queue.ts'
 import { type StoreAccess, closedError, retryAfter } from './shared/store-access.ts'
-import { fullKey, fullPrefix, warnOncePerOption } from './keys/write-command.ts'
+import { fullKey, fullPrefix } from './keys/write-command.ts'
 import type { AnySchema } from '../../../common/ports/schema.ts'
 import { ChangeFeed } from './watches/change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
@@ -89,7 +89,6 @@ export class StoreClient extends KeyCalls implements Store {
       meterOf: metersFor(mailbox, access.group),
       traced: storeTracing(mailbox, access.group),
       onInvalid: () => services?.tallies?.add('rejected', `store ${access.group}`),
-      onIgnored: warnOncePerOption(access.warn),
     }
     super(setup)
     const work = (this.#work = workWithin(mailbox, options.scheduler))

@@ -2,7 +2,6 @@
 import { type Observable, interval, merge, mergeMap, range } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { Store } from '../../../../src/raft.ts'
-import { allowWarnings } from '../../../warnings.ts'
 import { withGroup } from '../simulated-group.ts'
 import { WRITERS } from './rising-number.ts'
 
@@ -129,7 +128,4 @@ it('update and deletePrefix refuse options that ask for another write', () =>
       expect(() => store.update('a', () => 1, options as never)).toThrow(refused)
       expect(() => store.deletePrefix('a', options as never)).toThrow(refused)
     }
-    allowWarnings(/ignoring the unknown option "recursive"/)
-    const deleted = group.call(5, (own) => own.deletePrefix('a', { recursive: true } as never))
-    expect(deleted.deleted).toBe(0)
   }))

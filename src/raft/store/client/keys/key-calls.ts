@@ -77,7 +77,7 @@ export class KeyCalls implements StoreView {
   }
 
   put(key: string, value: unknown, options: PutOptions = {}): Observable<Written> {
-    checkWriteOptions(this.#setup, 'put', 'options', options, ['lease', 'ttlMs'])
+    checkWriteOptions('put', 'options', options, ['lease', 'ttlMs'])
     const { lease, ttlMs } = options
     return marked('store.put', this.#write('put', { then: [{ put: key, value, lease, ttlMs }] }))
   }
@@ -87,7 +87,7 @@ export class KeyCalls implements StoreView {
    *   condition
    */
   delete(key: string, options?: unknown): Observable<Written> {
-    if (isObject(options)) checkWriteOptions(this.#setup, 'delete', 'options', options, [])
+    if (isObject(options)) checkWriteOptions('delete', 'options', options, [])
     return marked('store.delete', this.#write('delete', { then: [{ delete: key }] }))
   }
 
@@ -103,8 +103,7 @@ export class KeyCalls implements StoreView {
         const deleted = this.#deleteInParts(command.prefix)
         return marked('store.deletePrefix', this.#setup.traced('deletePrefix', deleted))
       }
-    } else if (isObject(options))
-      checkWriteOptions(this.#setup, 'deletePrefix', 'options', options, ['atomic'])
+    } else if (isObject(options)) checkWriteOptions('deletePrefix', 'options', options, ['atomic'])
     const unsupported = (): never => {
       const advice = 'run all its members at the same time'
       throw new ClusterError(
@@ -143,15 +142,15 @@ export class KeyCalls implements StoreView {
     value: unknown,
     options: PutOptions = {},
   ): Observable<TransactionResult> {
-    checkWriteOptions(this.#setup, 'cas', 'condition', condition, ['ifRevision', 'lease', 'ttlMs'])
-    checkWriteOptions(this.#setup, 'cas', 'options', options, ['lease', 'ttlMs'])
+    checkWriteOptions('cas', 'condition', condition, ['ifRevision', 'lease', 'ttlMs'])
+    checkWriteOptions('cas', 'options', options, ['lease', 'ttlMs'])
     const { ifRevision, lease = options.lease, ttlMs = options.ttlMs } = condition
     const then = [{ put: key, value, lease, ttlMs }]
     return marked('store.cas', this.#write('cas', { if: [{ key, ifRevision }], then }))
   }
 
   transact(transaction: Transaction, options?: unknown): Observable<TransactionResult> {
-    if (isObject(options)) checkWriteOptions(this.#setup, 'transact', 'options', options, [])
+    if (isObject(options)) checkWriteOptions('transact', 'options', options, [])
     return marked('store.transact', this.#write('transact', transaction))
   }
 
@@ -163,7 +162,7 @@ export class KeyCalls implements StoreView {
     const { access, busyKeys, prefix, scheduler, mutex } = this.#setup
     const full = fullKey('update', prefix, key)
     checkArgument('update', 'change', change, A_FUNCTION)
-    const ttlMs = updateTtlOf(this.#setup, options)
+    const ttlMs = updateTtlOf(options)
     /** The pending or completed write, which later subscriptions share. Reset after a conflict. */
     let written: Observable<TransactionResult & { readonly value: unknown }> | undefined
     const write = ({ revision = 0, lease }: Partial<StoreRecord>, value: unknown) => {

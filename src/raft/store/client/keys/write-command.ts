@@ -18,7 +18,7 @@ import type {
 import type { ClientSetup } from '../client-options.ts'
 import { DEPTH_MAX } from '../../../../common/codec/limits.ts'
 import { INTERNAL } from '../../state/store-record.ts'
-import { closestName } from '../../../../common/base/closest-name.ts'
+import { unknownKeys } from '../../../../common/base/unknown-keys.ts'
 import { decodeValue } from '../../state/stored-value.ts'
 import { isObject } from '../../../../common/base/fields.ts'
 import { messageOf } from '../../../../common/base/thrown-text.ts'
@@ -26,7 +26,6 @@ import { messagePack } from '../../../../common/codec/message-pack.ts'
 
 /** Maximum length of a key, in UTF-8 bytes. */
 export const KEY_BYTES_MAX = 1_024
-const IGNORED_MAX = 50
 /** Maximum total number of conditions and writes per transaction. */
 export const WRITES_MAX = 100
 /**
@@ -76,7 +75,6 @@ export interface WriteCommand extends Extract<StoreCommand, { readonly type: 'tr
 export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
   /** Prepended to every key. */
   readonly prefix: string
-  readonly onIgnored: (call: string, option: string) => void
 }
 
 /**
@@ -91,7 +89,7 @@ export function writeCommand(
   setup: WriteSetup,
   version: number,
 ): WriteCommand {
-  checkWriteOptions(setup, call, 'transaction', transaction, ['if', 'then', 'else'])
+  checkWriteOptions(call, 'transaction', transaction, ['if', 'then', 'else'])
   const { if: conditions = [], then, else: otherwise = [] } = transaction
   checkArgument(call, 'if', conditions, AN_ARRAY)
   checkArgument(call, 'then', then, AN_ARRAY)
@@ -101,12 +99,12 @@ export function writeCommand(
   }
   let values = 0
   const conditionOf = (condition: Condition): StoreCondition => {
-    checkWriteOptions(setup, call, 'condition', condition, ['key', 'ifRevision', 'lease'])
+    checkWriteOptions(call, 'condition', condition, ['key', 'ifRevision', 'lease'])
     checkArgument(call, 'ifRevision', condition.ifRevision, A_REVISION)
     return { key: fullKey(call, setup.prefix, condition.key), revision: condition.ifRevision }
   }
   const writeOf = (write: TransactionWrite): TimedWrite => {
-    checkWriteOptions(setup, call, 'write', write, ['put', 'value', 'lease', 'ttlMs', 'delete'])
+    checkWriteOptions(call, 'write', write, ['put', 'value', 'lease', 'ttlMs', 'delete'])
     if ('delete' in write) {
       if ('put' in write && write.put !== undefined) {
         throw invalidArgument(call, ['write: expected put or delete, got both'])
@@ -141,58 +139,37 @@ export function writeCommand(
   return { ...command, then: command.then.map(decoded), else: command.else.map(decoded) }
 }
 
-/**
- * Throws for an unknown option that seems meant to change the write. Other unknown options only
- * cause a warning, because correct programs pass objects with extra fields.
- */
+/** Throws for an unknown option, because a write must not go ahead without what it asks for. */
 export function checkWriteOptions(
-  { onIgnored }: WriteSetup,
   call: string,
   what: string,
   options: unknown,
   known: readonly string[],
 ): void {
   checkArgument(call, what, options, AN_OBJECT)
-  const fields = options as Readonly<Record<string, unknown>>
-  for (const name in fields) {
-    if (known.includes(name) || fields[name] === undefined) continue
-    // Allow `revision`, because a condition may be built by spreading an entry.
-    if (name === 'revision' && known.includes('ifRevision')) continue
-    // Do not treat a name as a misspelling of `ttlMs`, because harmless fields such as `atMs`
-    // resemble it.
-    const missing = known.filter((one) => !(one in fields) && one !== 'ttlMs')
-    const closest = name === 'id' ? undefined : closestName(name, missing)
-    const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
-    const advice =
-      closest === undefined
-        ? mistakes.find(([pattern]) => pattern.test(name))?.[1]
-        : `did you mean ${closest}?`
-    if (advice === undefined) onIgnored(call, name)
-    else throw invalidArgument(call, [`${name}: unknown option (${advice})`])
+  const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
+  const adviceFor = (name: string): string => {
+    const advice = mistakes.find(([pattern]) => pattern.test(name))?.[1]
+    return advice === undefined ? '' : ` (${advice})`
   }
+  const unknown = unknownKeys(options as object, known, 'option', adviceFor)
+  if (unknown.length > 0)
+    throw invalidArgument(
+      call,
+      unknown.map(({ key, problem }) => `${key}: ${problem}`),
+    )
 }
 
 /**
  * Validates the options of `update`, and returns `ttlMs`. Ignores a number, which is the index that
  * `map` passes as a further argument.
  */
-export function updateTtlOf(setup: WriteSetup, options: unknown): number | undefined {
+export function updateTtlOf(options: unknown): number | undefined {
   if (!isObject(options)) return undefined
-  checkWriteOptions(setup, 'update', 'options', options, ['ttlMs'])
+  checkWriteOptions('update', 'options', options, ['ttlMs'])
   const { ttlMs } = options
   if (ttlMs !== undefined) checkArgument('update', 'ttlMs', ttlMs, A_TTL)
   return ttlMs as number | undefined
-}
-
-/** Returns an `onIgnored` callback that warns at most once per unknown option. */
-export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['onIgnored'] {
-  // Do not warn about the fields of locks, entries and changes, which callers often pass along.
-  const seen = new Set(['type', 'token', 'key', 'value', 'created', 'bytes'])
-  return (call, option) => {
-    if (seen.has(option) || seen.size >= IGNORED_MAX) return
-    seen.add(option)
-    warn(`${call} is ignoring the unknown option ${JSON.stringify(option)}`)
-  }
 }
 
 /** Validates a key, and prepends the view's prefix. @throws ClusterError `INVALID_ARGUMENT` */
