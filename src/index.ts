@@ -87,7 +87,6 @@ export type {
   Decoder,
   InputOf,
   OutputOf,
-  Schema,
   StandardIssue,
   StandardResult,
   StandardSchema,

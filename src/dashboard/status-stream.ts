@@ -76,7 +76,7 @@ export function nodeStatus(watched: WatchedNode): Observable<NodeStatus> {
       const read = reader.next()
       const replicas = read.replicas.map((one) => {
         const earlierCommitIndex = commitIndexes.get(one.group) ?? 0
-        commitIndexes.set(one.group, one.commitIndex ?? 0)
+        commitIndexes.set(one.group, one.commitIndex)
         return { ...one, earlierCommitIndex, locks: locks.get(one.group) }
       })
       const status: NodeStatus = {
@@ -169,8 +169,8 @@ function leadersLocks({
 
 function listOf(locks: readonly LockReport[]): LockList {
   const blocking = locks
-    .filter(({ blockedMs = 0 }) => blockedMs > 0)
-    .sort((a, b) => (b.blockedMs ?? 0) - (a.blockedMs ?? 0))
+    .filter(({ blockedMs }) => blockedMs > 0)
+    .sort((a, b) => b.blockedMs - a.blockedMs)
     .slice(0, BLOCKING_MAX)
   return { first: locks.slice(0, LOCKS_MAX), hasMore: locks.length > LOCKS_MAX, blocking }
 }

@@ -58,7 +58,7 @@ export const REPLICA_METRICS: readonly Metric[] = [
     ...counter(
       'replica.disk_time',
       'Time that the disk itself took for log syncs',
-      (one) => (one.diskMs ?? 0) / 1_000,
+      (one) => one.diskMs / 1_000,
     ),
     unit: 's',
   },

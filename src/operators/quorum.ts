@@ -16,14 +16,14 @@ import { type Peers, regularPids } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { markedOperator } from '../common/runtime/awaited-calls.ts'
 import { afterStreamCompletion } from '../common/runtime/stream-completion.ts'
-import { EMITTED_PEERS, SPARSE_VOTERS } from './internal/voters.ts'
+import { EMITTED_PEERS, VOTERS } from './internal/voters.ts'
 import { warnOnce } from './internal/warn-once.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
 const NO_PID =
   'majority or quorum got a value without a numeric pid, and may wait forever: ' +
   'pass it whole envelopes, and take their msg afterwards'
-const OPTIONS = { optional: { peers: SPARSE_VOTERS, follow: A_BOOLEAN } }
+const OPTIONS = { optional: { peers: VOTERS, follow: A_BOOLEAN } }
 
 /** The answers that form a quorum. */
 export interface Quorum<E> {

@@ -114,9 +114,7 @@ function quantile(durations: ReadonlyMap<number, number>, rank: number): number 
   return null
 }
 
-/**
- * Returns a placeholder report per handler, which covers idle handlers.
- */
+/** Returns a placeholder report per handler, which covers idle handlers. */
 function offeredBy({ services, calls }: NodeStatus): CallReport[] {
   return services.flatMap(([service, running]) => {
     const [, kind, name] = /^(request|stream|event) (.*)$/s.exec(service) ?? []

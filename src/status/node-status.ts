@@ -92,15 +92,11 @@ export interface LockList {
   readonly blocking?: readonly LockReport[]
 }
 
-/** The fields of a replica that every release reports. */
-type Always = 'group' | 'role' | 'state' | 'term' | 'voters' | 'appliedIndex' | 'problem'
-
 /**
  * A replica's status. If it has failed, `problem` needs the `payloads` option. Only a leader has
  * `locks`.
  */
-export interface ReplicaSummary
-  extends Pick<ReplicaReport, Always>, Partial<Omit<ReplicaReport, Always | 'warnings'>> {
+export interface ReplicaSummary extends Omit<ReplicaReport, 'warnings'> {
   /** The number of entries that the replica knows of and has not applied. */
   readonly lag: number
   /**

@@ -134,7 +134,7 @@ it('refuses invalid arguments', () => {
   })
 })
 
-it('names a node of a release without streams', () => {
+it('names a node whose implementation has no streams', () => {
   const world = new MemoryWorld()
   world.open(1, [1, 3], {}, withoutChannels(world.transport()))
   const seen = see(watchNode(world.open(3, [1, 3]), 1))

@@ -7,7 +7,6 @@ import { describe, expect, it } from 'vitest'
 import { flowOf } from '../../src/services/flow/flow.ts'
 import { withBus } from '../services/flow/simulated-bus.ts'
 
-
 const serve = (world: AsyncWorld, pid: number) =>
   world.as(pid, (node) => new Server({ adapter: createAdapter(node, { missed: noop }) }))
 const countsOf = (servers: Server[]) => Promise.all(servers.map((io) => io.sockets.adapter.serverCount()))

@@ -33,7 +33,9 @@ export function compact(config: string, options: StoreOptions): Promise<void> {
       try {
         if (role === undefined) throw new CommandError(`its state is "${state}"`)
         if (origin === undefined)
-          throw new CommandError('it runs a release that does not support this command')
+          throw new CommandError(
+            'it runs on a hand-made mailbox, which does not serve this command',
+          )
         const done = await firstValueFrom(merge(askCompaction(node, pid, options.group), lost))
         const text = `node ${pid}: compacted from ${formatInteger(done.bytesBefore)} to ${formatInteger(done.bytes)} bytes`
         console.log(options.json === true ? jsonLine({ pid, ...done }) : text)

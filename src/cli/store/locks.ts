@@ -16,10 +16,7 @@ const COLUMNS: readonly Column<LockReport>[] = [
   ['lock', ({ name }) => name],
   ['>holder', ({ holder }) => holder ?? '?'],
   ['>token', ({ token }) => token],
-  [
-    '>held',
-    ({ heldMs }) => (heldMs === undefined ? '?' : `${formatInteger(Math.floor(heldMs / 1_000))} s`),
-  ],
+  ['>held', ({ heldMs }) => `${formatInteger(Math.floor(heldMs / 1_000))} s`],
   ['>ttl', ({ ttlMs }) => `${formatInteger(ttlMs)} ms`],
   ['next in line', queueText],
 ]

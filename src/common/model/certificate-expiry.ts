@@ -27,7 +27,8 @@ export function nearExpiry(
   { expiresAtMs, caExpiresAtMs, warnsAtMs, caWarnsAtMs }: CertificateStats,
   nowMs: number,
 ): { readonly isOfCa: boolean; readonly atMs: number } | undefined {
-  // Fall back to the longest warning period, because a user's transport may report only the expiry times.
+  // Fall back to the longest warning period, because a user's transport may report only the expiry
+  // times.
   const isNear = nowMs >= (warnsAtMs ?? expiresAtMs - NOTICE_MAX_MS)
   const isCaNear = nowMs >= (caWarnsAtMs ?? caExpiresAtMs - NOTICE_MAX_MS)
   const isOfCa = isCaNear && (!isNear || caExpiresAtMs < expiresAtMs)

@@ -135,8 +135,8 @@ export const DEFAULT_LIMITS: Limits = {
 }
 
 /**
- * The limits that are stored in a recording. Newer limits are left out, because older releases
- * reject a recording with unknown keys.
+ * The limits that are stored in a recording. `parseRecording` accepts the others too, so the next
+ * release can store them without breaking a rollback.
  */
 const RECORDED_KEYS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
 

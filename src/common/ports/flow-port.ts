@@ -135,7 +135,7 @@ export interface HandlerContext {
   readonly signal: AbortSignal
   /**
    * The milliseconds left until the caller's timeout, or 0 once it has passed. It is only set for a
-   * request to `oneOf` with a finite timeout, from a node of 0.5.0 or later.
+   * request to `oneOf` with a finite timeout.
    */
   readonly remainingMs?: number | undefined
 }

@@ -150,7 +150,7 @@ export function keepNode<M extends object>(view: M, mailbox: object): M {
 /**
  * Returns the mailbox that a Raft group should use, which is normally `mailbox` itself. For a
  * `withSelf` or `typed` wrapper of a channel, it returns the wrapper without its node services. The
- * group's traffic then stays on that channel, where members on older releases listen.
+ * group's traffic then stays on that channel, where members of 0.16.0 listen.
  */
 export function mailboxOfGroup<M extends object>(mailbox: M): M {
   return (BARE_VIEWS.get(mailbox) as M | undefined) ?? mailbox

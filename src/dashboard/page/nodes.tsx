@@ -78,7 +78,7 @@ export function Nodes({ view: { nodes, problems }, chosen, choose }: NodesProps)
         )
       },
     },
-    { title: 'Release', value: ({ status }) => status?.process?.release ?? 'earlier' },
+    { title: 'Release', value: ({ status }) => status?.process?.release },
     measure('Uptime', ({ status }) => status?.process?.uptimeMs, duration),
     measure(
       'Memory',

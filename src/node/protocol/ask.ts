@@ -78,7 +78,8 @@ export function stepAsking(
       if (frame.nonce !== asking.nonce && frame.nonce !== 0) return [asking, []]
       return [asking, [{ type: 'refused', detail: `${frame.reason}: ${frame.detail}` }]]
     case 'welcome':
-      // An implementation without the feature `members` ignores the `asks` flag, and answers as if to a normal handshake.
+      // An implementation without the feature `members` ignores the `asks` flag, and answers as if
+      // to a normal handshake.
       return [
         asking,
         [{ type: 'refused', detail: 'that node runs an implementation that cannot provide it' }],

@@ -46,7 +46,7 @@ export function renderRecording(recording: Recording): string {
   const { events, ...rest } = recording
   const header = {
     format: RECORDING_FORMAT,
-    // Write the older version number if possible, so that earlier releases can read the file.
+    // Write the lowest version that can hold the events.
     version: events.some(hasTaggedData) ? RECORDING_VERSION : PLAIN_DATA_VERSION,
     ...rest,
     events: events.length,

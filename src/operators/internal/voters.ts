@@ -12,13 +12,6 @@ export const VOTERS: Rule = anyOf(AN_OBSERVABLE, {
   advice: (value) => (isCollection(value) && [...value].some(textPidAdvice) ? USE_NUMBERS : ''),
 })
 
-/** Like `VOTERS`, but accepts an array with holes, which released programs may pass to `quorum`. */
-export const SPARSE_VOTERS: Rule = {
-  ...VOTERS,
-  // Unlike a spread, `every` skips the holes.
-  accepts: (value) => (Array.isArray(value) ? value.every(A_PID.accepts) : VOTERS.accepts(value)),
-}
-
 /**
  * Accepts what an Observable of peers may emit: a Map, or the entries of one. It refuses
  * an array or Set of bare pids, because they do not say whether this node is one of the voters.

@@ -145,7 +145,7 @@ function warningProblems(warnings: readonly Finding[], group: Group): Found[] {
 
 function lockProblems({ name: group, leader }: Group): Found[] {
   return (leader?.locks?.blocking ?? [])
-    .filter(({ blockedMs = 0 }) => blockedMs >= LOCK_BLOCKED_MS)
+    .filter(({ blockedMs }) => blockedMs >= LOCK_BLOCKED_MS)
     .map((lock) => ({
       type: 'lock-stuck',
       subject: `${group} ${lock.name}`,

@@ -28,9 +28,7 @@ const NO_MAJORITY = {
     'start a member whose log is whole; if there is none, put back the files that a copy has missed, or run ' +
     '"store recover --accept-loss" on the newest folder',
 }
-/**
- * Fallbacks for a replica's own text, which may be withheld to protect user data.
- */
+/** Fallbacks for a replica's own text, which may be withheld to protect user data. */
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   stalled: 'is not committing, although entries are waiting',
   diverged: 'has diverged: its state differs from the majority’s',

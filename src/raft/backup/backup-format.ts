@@ -4,8 +4,7 @@
  *     {"version":1,"group":"orders","revision":42,"keys":1,"sha256":"9f2c…"}
  *     {"key":"a","value":{"state":"new"}}
  *
- * There is no trailer, so that older releases can restore the file too. The header that those
- * releases write has neither `version` nor `sha256`.
+ * The header in a backup of 0.2.0 has neither `version` nor `sha256`.
  */
 import { FLOOR_MAX, type Revision } from '../store/state/store-command.ts'
 import { type Fields, isCount, isObject } from '../../common/base/fields.ts'

@@ -25,9 +25,7 @@ const RULES = {
 export interface BackupProgress {
   readonly phase: 'saving' | 'verifying' | 'restoring'
   readonly keys: number
-  /**
-   * The total number of keys. During a backup this is an estimate.
-   */
+  /** The total number of keys. During a backup this is an estimate. */
   readonly total: number | undefined
 }
 

@@ -529,7 +529,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     )
     this.#removal = error
     this.#commands.proposer.proposals.abandon(error, { type: 'refused', error })
-    // Use the code `CLOSED`, because it makes clients of every release switch to another member.
+    // Use the code `CLOSED`, because it makes clients switch to another member.
     this.relayed.close(new ClusterError('CLOSED', problem))
     this.#changes.onRemoved(this.#raft?.log.membership.voters ?? [], error)
     this.#reads.fail(error)

@@ -126,8 +126,8 @@ export function messageKey(event: ReceivedEvent | SentEvent): string {
 }
 
 /**
- * Returns an envelope's channel, ignoring the library's own channels. Whether the library uses a
- * channel or the main link depends on the peer's release.
+ * Returns an envelope's channel, ignoring the library's own channels. A recording of 0.2.0 has
+ * the library's envelopes on the main link.
  */
 export function userChannelOf({ channel }: ReceivedEvent | SentEvent): string | undefined {
   return isLibraryChannel(channel) ? undefined : channel

@@ -5,9 +5,7 @@
 
 /** Calls `observe` with the text of each warning of a node, at the time of the warning. */
 export function observeWarnings(world, observe) {
-  // A checkout of 0.15.0 has no copy of this file, and calls its statistics `census`.
-  const runStats = world.runStats ?? world.census
-  runStats.hint = (_, text) => observe(text)
+  world.runStats.hint = (_, text) => observe(text)
 }
 
 /** Calls `observe(from, to, frame)` for each frame that leaves a process. A dial has no frame. */

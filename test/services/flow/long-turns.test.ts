@@ -10,24 +10,19 @@ import {
   serve,
   synced,
 } from '../../../src/index.ts'
-import { servicesOf } from '../../../src/common/ports/node-services.ts'
 import { zmqOnDemand } from '../../../src/node/transports/net/on-demand.ts'
-import { FEATURES } from '../../../src/services/flow/association/packet.ts'
 import { SendWindow } from '../../../src/services/flow/association/send-window.ts'
 import { TurnClock } from '../../../src/services/flow/association/turn-clock.ts'
-import type { Flow } from '../../../src/services/flow/flow.ts'
 import { Thread, openHosts, runThreads } from '../../busy-hosts.ts'
 import { Anything, Work, upTo } from './cluster.ts'
 
 const CHUNK = new Uint8Array(20_000)
 
 /** Starts a download, with small calls beside it. */
-function download(bytesPerSecond: number, readerMs: number, senderMs: number, features = FEATURES) {
+function download(bytesPerSecond: number, readerMs: number, senderMs: number) {
   const [reader, sender] = [new Thread(1), new Thread(2)]
   const { nodes, link, run } = openHosts([reader, sender])
   const [to, from] = [nodes[0]!, nodes[1]!]
-  const { directory } = servicesOf(from)!.flow() as Flow
-  Object.defineProperty(directory, 'features', { value: features })
   link.bytesPerSecond = bytesPerSecond
   handle(from, Work, () => 1, { offer: true }).subscribe()
   serve(from, Anything, () => upTo(10_000).map(() => CHUNK)).subscribe()

@@ -6,7 +6,7 @@ import * as rx from '../../../src/index.ts'
 import { VirtualClock } from '../../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../../src/testing/simulation/time/virtual-scheduler.ts'
 
-export function setUp(hasBus = false, timerSlackMs = 0, limits: Partial<rx.Limits> = {}) {
+export function setUp(hasBus = false, limits: Partial<rx.Limits> = {}) {
   const clock = new VirtualClock()
   const microtasks: (() => void)[] = []
   let spentMs = 0
@@ -17,7 +17,6 @@ export function setUp(hasBus = false, timerSlackMs = 0, limits: Partial<rx.Limit
     random: seededRandom(1),
     monotonicMs: () => clock.nowMs + spentMs,
     microtask,
-    timerSlackMs,
   }
   const readers = new Map<BusHandler, string>()
   const bus = ({ pid }: { pid: number }): Bus => ({

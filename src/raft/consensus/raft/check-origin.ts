@@ -4,24 +4,18 @@ import type { Raft, RaftEffect } from './raft-state.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { RaftMessage } from './raft-message.ts'
 
-/**
- * Returns whether a message may be processed. A sender from a different group gets a `refusal`.
- * @param origin undefined if the sender runs an older release that sends no origin
- */
+/** Returns whether a message may be processed. A sender from a different group gets a `refusal`. */
 export function checkOrigin(
   raft: Raft,
   from: Pid,
-  origin: Origin | undefined,
+  origin: Origin,
   { type }: RaftMessage,
   nowMs: number,
   effects: RaftEffect[],
 ): boolean {
-  if (origin === undefined || !areForeign(raft.origin, origin)) {
+  if (!areForeign(raft.origin, origin)) {
     if (raft.foreigners.size > 0) raft.foreigners.delete(from)
-    // Accept an `exclusion` without an origin only from a recorded member, or while this log is
-    // empty. Any other sender may belong to a different group.
-    const isKnown = raft.bootstrap !== undefined || raft.log.membership.identities.has(from)
-    return type !== 'exclusion' || origin !== undefined || isKnown
+    return true
   }
   raft.foreigners.set(from, nowMs)
   if (type === 'append-request' || type === 'snapshot-part') raft.claim = { from, atMs: nowMs }

@@ -127,7 +127,7 @@ function decodeMessage(fields: Fields): RaftMessage | undefined {
     }
     case 'read-request':
       if (!isCount(id) || typeof lease !== 'boolean') return undefined
-      return isCount(term) ? { type, id, lease, term } : { type, id, lease }
+      return isCount(term) ? { type, id, lease, term } : undefined
     case 'read-answer':
       return isCount(id) && isCount(index) ? { type, id, index } : undefined
     case 'proposal': {

@@ -180,7 +180,7 @@ export interface ReadRequest {
   /** Whether the leader may answer from its lease, without a round of heartbeats. */
   readonly lease: boolean
   /** The sender's term, taken after its reads began. */
-  readonly term?: Term
+  readonly term: Term
 }
 
 /** Answers a read request. */

@@ -328,6 +328,7 @@ export type RaftEvent =
       readonly message: RaftMessage
       /** The highest version of the state machine that the sender supports. Default: 1. */
       readonly version?: number | undefined
+      /** Identifies the sender's group. Default: the origin of an empty log, which fits any group. */
       readonly origin?: Origin | undefined
       readonly pace?: PeerPace | undefined
     }

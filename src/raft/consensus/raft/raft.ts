@@ -106,7 +106,7 @@ export function stepRaft(
 function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: RaftEffect[]): void {
   switch (event.type) {
     case 'message':
-      if (!checkOrigin(raft, event.from, event.origin, event.message, context.nowMs, effects))
+      if (!checkOrigin(raft, event.from, event.origin ?? [], event.message, context.nowMs, effects))
         return
       raft.versions.set(event.from, event.version ?? 1)
       notePeer(raft, event.from, event.pace, context.nowMs)

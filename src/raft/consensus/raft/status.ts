@@ -28,14 +28,8 @@ export interface ReplicaStatus {
  * - `other-disk`: the sender's disk is not the one that the group has on record;
  * - `other-group`: the sender's folder belongs to a different group with the same name;
  * - `other-members`: the sender was configured with different founding members;
- * - `conflict`: the sender runs a release that cannot read the group's log;
  * - `snapshot-order`: a snapshot chunk arrived out of order;
  * - `snapshot-damaged`: a received snapshot does not match its checksums.
  */
 export type IgnoreReason =
-  | 'other-disk'
-  | 'other-group'
-  | 'other-members'
-  | 'conflict'
-  | 'snapshot-order'
-  | 'snapshot-damaged'
+  'other-disk' | 'other-group' | 'other-members' | 'snapshot-order' | 'snapshot-damaged'

@@ -2,8 +2,7 @@
  * Raises the version of the state machine once every member supports it.
  *
  * The version is part of the membership. It therefore takes effect at the same entry on all
- * replicas, and every snapshot includes it. A release without versions can decode neither that
- * entry nor such a snapshot.
+ * replicas, and every snapshot includes it.
  */
 import { type Membership, replicasOf, versionOf } from './membership.ts'
 import type { Raft } from './raft-state.ts'

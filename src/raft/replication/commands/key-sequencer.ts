@@ -4,7 +4,7 @@
  *
  * Any block may be lost while a later one arrives: a link may drop it, and so may a leader that is
  * overloaded or transferring its leadership. The retry then enters the log after the later block,
- * and members of every release apply commands in log order. But a block is appended atomically. So
+ * and members apply commands in log order. But a block is appended atomically. So
  * the unanswered commands of one key always share a block, and that key's next command waits for
  * their results:
  *

@@ -237,7 +237,6 @@ export class ReplicaCondition {
 }
 
 const ADVICE: Partial<Record<MessageProblem, string>> = {
-  conflict: "whose version of rx-cluster cannot read the group's log: upgrade that replica",
   'other-group':
     'whose folder belongs to a different group with the same name: run "rx-cluster store status"',
   'snapshot-damaged':

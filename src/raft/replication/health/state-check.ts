@@ -21,7 +21,7 @@ const TIME_SHARE = 0.02
 const ROUNDS_MAX = 8
 /**
  * An offset that replicas without a `hash` add to the id of a round. During the rollout of a
- * `hash`, members of every release therefore keep the two kinds of digests apart. Leaders' ids are
+ * `hash`, members therefore keep the two kinds of digests apart. Leaders' ids are
  * below this offset.
  */
 const WITHOUT_HASH = 2 ** 52

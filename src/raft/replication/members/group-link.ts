@@ -94,7 +94,7 @@ export class GroupLink {
    * packet.
    */
   readonly #lowLimits: readonly [bytes: number, values: number] | undefined
-  /** The message limits for each peer that understands notes and pieces. */
+  /** The message limits for each peer that has sent a packet. */
   readonly #peers = new Map<Pid, MessageLimits>()
   readonly #assemblies = new Map<Pid, Assembly>()
   readonly #lanes = new Map<Pid, PacedLane>()
@@ -153,7 +153,7 @@ export class GroupLink {
   }
 
   /**
-   * Sends a note, if the peer is known to understand it and has no folder from a different group.
+   * Sends a note, if the peer has sent a packet and has no folder from a different group.
    * Returns whether it was sent.
    */
   note(to: Pid, note: Note): boolean {
@@ -175,8 +175,8 @@ export class GroupLink {
   }
 
   /**
-   * Drops a peer's pending messages and forgets its limits, because it may come back with a
-   * different release or different limits.
+   * Drops a peer's pending messages and forgets its limits, because it may come back with
+   * different limits.
    */
   forget(pid: Pid): void {
     this.#peers.delete(pid)

@@ -72,8 +72,8 @@ const OUTDATED = { type: 'outdated' } as const
 /** The kinds of snapshot parts. The kind is a part's first byte. */
 export const PART = { session: 1, state: 2, block: 3 } as const
 /**
- * A byte that is not valid MessagePack. It makes an older release fail on a block part, instead of
- * misreading it.
+ * A byte that is not valid MessagePack. Stored snapshots have it in each block part, so that a reader
+ * without that kind of part fails instead of misreading it.
  */
 const UNDECODABLE = 0xc1
 

@@ -14,8 +14,7 @@ const WARNING_SHARE = 0.15
 
 const FEWER_ENTRIES = 'delete keys and lower maxStoreBytes'
 const FEWER_LEASES =
-  'hold fewer locks and leases, keep fewer keys with ttlMs, and write them less often (with a ' +
-  'member or client of an older release, the leases of rewritten keys stay for their whole ttlMs)'
+  'hold fewer locks and leases, keep fewer keys with ttlMs, and write them less often'
 
 /** Compares the size of a store with the process's heap limit. */
 export class HeapWatch {

@@ -9,9 +9,7 @@ import { hashNumber, hashSequence } from './digest.ts'
 /** The prefix of the store's internal keys. User keys cannot start with it. */
 export const INTERNAL = '\0'
 
-/**
- * A virtual key whose value is the number of entries.
- */
+/** A virtual key whose value is the number of entries. */
 export const COUNT_KEY = `${INTERNAL}count`
 
 /**

@@ -117,9 +117,8 @@ export const FEATURE = {
   unused: 256,
 } as const
 /**
- * The bits that every node announces. This release reads none of them, but a node of 0.16.0 sends
- * `hold` (1), `part` (2), `farewell` and `receipt` (8), `busy` (16) and its queued stamp (32) only
- * to a peer that has them.
+ * The bits that every `mark` has. They are sent only for nodes of 0.16.0, which otherwise omit `hold`
+ * (1), `part` (2), `farewell` and `receipt` (8), `busy` (16) and the first queued stamp (32).
  */
 export const FEATURES = 1 | 2 | 8 | 16 | 32
 

@@ -188,8 +188,7 @@ class RetainedTopics implements RetainedContext, Emitter, Feature {
     return (function* () {
       if (since !== undefined) yield [...head, undefined, version, count, since]
       else if (isCounting) yield [...head, undefined, version, count]
-      // Omit a version of 0 where possible, so that stored recordings replay with the same
-      // bytes.
+      // Omit a version of 0 where possible, so that stored recordings replay with the same bytes.
       else yield more === undefined && version === 0 ? head : [...head, undefined, version]
       if (isCounting && entries.length > 0) return
       for (const [at, { pid, incarnation, bornMs, cell }] of entries.entries()) {

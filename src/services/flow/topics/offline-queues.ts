@@ -10,9 +10,9 @@
  *              ▲───────────────────────┴───────── a further loss ────────┘
  *
  * Both ends count the topic messages, and begin their next association with `resume`. From these
- * two messages, both reach the same decision. They also resume after a
- * *split*: a partition in which both nodes kept running and reached other peers. An offline queue
- * that is not resumed, or runs out of time or memory, leaves a gap.
+ * two messages, both reach the same decision. They also resume after a *split*: a partition in which
+ * both nodes kept running and reached other peers. An offline queue that is not resumed, or runs out
+ * of time or memory, leaves a gap.
  *
  * The `maxStallMs` of the node that kept running applies. Stalls with no connection between them
  * are treated as one. A listener that subscribes just after a stall may get replayed messages. On a
@@ -38,8 +38,8 @@ import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts
  */
 const OFFLINE_QUEUES_SHARE = 2 * TOPICS_SHARE
 /**
- * The last field of the `resume` message. This release does not read it, but without it a node of
- * 0.16.0 discards its queue after a split.
+ * The last field of the `resume` message. It is sent only for nodes of 0.16.0, which otherwise
+ * discard their queue after a split.
  */
 const RESUMES_SPLITS = true
 

@@ -64,7 +64,6 @@ describe('a read at a follower', () => {
   })
 
   it.each([
-    ['no term, as from 0.11.0', {}],
     ['an earlier term', { term: 0 }],
     ['a later term', { term: 2 }],
   ])('takes a round if its request has %s', (_, fields) => {

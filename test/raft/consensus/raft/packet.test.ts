@@ -58,7 +58,6 @@ const MESSAGES: readonly RaftMessage[] = [
     bytes: new Uint8Array(10),
   },
   { type: 'snapshot-answer', term: 3, id: 2 ** 40, offset: 20 },
-  { type: 'read-request', id: 1, lease: false },
   { type: 'read-request', id: 1, lease: false, term: 3 },
   { type: 'read-answer', id: 1, index: 7 },
   { type: 'proposal', count: 2, bytes: encodeEntries([{ kind: 1, payload: new Uint8Array(4) }]) },

@@ -159,7 +159,7 @@ it('the condition of a replica counts each term once, announces each change once
       expect(logged.splice(0)).toEqual(['leader', 'members', 'state'])
       expect(condition.report()).toMatchObject({ state: 'current', stateAgeMs: 40, leaderChanges: 2, commitLag: 4 })
 
-      for (const pid of [2, 2, 3]) condition.onIgnored(pid, 'conflict')
+      for (const pid of [2, 2, 3]) condition.onIgnored(pid, 'other-group')
       condition.emit({ type: 'state-repaired', pid: 2, index: 1 } as never)
       expect([events, logged.splice(0)]).toEqual([1, 2].map(() => ['message-ignored', 'message-ignored', 'state-repaired']))
       expect(totals()).toMatchObject({ election: 2, 'leader-changed': 2, 'message-ignored': 3, 'state-repaired': 1 })

@@ -75,7 +75,7 @@ it('drops a restore that another one follows, or that falls silent', () => {
   expect([state.staged, state.hasLeases]).toEqual([undefined, false])
 })
 
-it('ignores a restore at version 1, as members of an older release do', () => {
+it('ignores a restore at version 1, so that a stored log keeps its meaning', () => {
   const state = new StoreState()
   state.apply(begin(100), 1, 1)
   state.apply({ type: 'restore-commit', lease: 1 }, 2, 1)

@@ -204,31 +204,24 @@ it('32 fetch rounds run at a time, first ones before others, and none of a feed 
   expect(time.tasks.size).toBe(1)
 })
 
-it.each([
-  ['this release', 0, ['e f']],
-])(
-  'feeds share fetch requests as far as a message has room, and a node of %s understands them',
-  (_, version, further) => {
-    const { follow, take, answer } = setUp()
-    const listeners = [...'abcdef'].map((pattern) => follow(pattern).listener)
-    const patternsOf = ({ request: [, pattern, , more = ''] }: { request: FetchRequest }) =>
-      `${pattern} ${more}`.trim()
-    const first = take()
-    first[0]?.values.next(
-      version === undefined ? [2, processOf(2), 100] : [2, processOf(2), 100, undefined, version],
-    )
-    first[0]?.values.next(fetched(2, 1))
-    first[0]?.values.complete()
-    const rest = take()
-    expect([first.map(patternsOf), rest.map(patternsOf), listeners[0]?.take()]).toEqual([
-      ['a b c d'],
-      further,
-      '',
-    ])
-    for (const fetch of rest) answer(fetch)
-    expect(listeners.map((one) => one.take())).toEqual(['(1) ready', ...upTo(5).map(() => 'ready')])
-  },
-)
+it('feeds share fetch requests as far as a message has room', () => {
+  const { follow, take, answer } = setUp()
+  const listeners = [...'abcdef'].map((pattern) => follow(pattern).listener)
+  const patternsOf = ({ request: [, pattern, , more = ''] }: { request: FetchRequest }) =>
+    `${pattern} ${more}`.trim()
+  const first = take()
+  first[0]?.values.next([2, processOf(2), 100, undefined, 0])
+  first[0]?.values.next(fetched(2, 1))
+  first[0]?.values.complete()
+  const rest = take()
+  expect([first.map(patternsOf), rest.map(patternsOf), listeners[0]?.take()]).toEqual([
+    ['a b c d'],
+    ['e f'],
+    '',
+  ])
+  for (const fetch of rest) answer(fetch)
+  expect(listeners.map((one) => one.take())).toEqual(['(1) ready', ...upTo(5).map(() => 'ready')])
+})
 
 it('fetch rounds begin over several turns if they take time', () => {
   const { time, host, follow, take } = setUp([])

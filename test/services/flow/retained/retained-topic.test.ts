@@ -1,9 +1,10 @@
 /** What a node keeps of a retained topic, for how long, and whom it tells. */
 import * as t from 'io-ts'
 import { NEVER, of } from 'rxjs'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
+import { Handover } from '../../../../src/services/flow/retained/closing/handover.ts'
 import { KEEPERS } from '../../../../src/services/flow/retained/fetching/fetch.ts'
 import { retainedTopicOf } from '../../../../src/services/flow/retained/retained-topics.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
@@ -194,7 +195,9 @@ it('a message that cannot be encoded, or fetched later, is a dead letter and is 
 
 it('a node knows the other keepers, and announces once, after 500 ms, that some have left without a farewell', () =>
   retaining(({ world, topic, hear, say, announcements }) => {
-    Object.defineProperty(flowOf('test', world.node(1)).directory, 'features', { value: 0 })
+    // Without partners, a node neither sends a farewell nor waits for one.
+    const partnerOf = vi.spyOn(Handover.prototype, 'partnerOf').mockReturnValue(undefined)
+    onTestFinished(() => partnerOf.mockRestore())
     for (const pid of [1, 2, 3]) hear(pid)
     const announced = announcements()
     say(2, ['a'])

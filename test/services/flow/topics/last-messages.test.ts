@@ -74,12 +74,10 @@ it('a retained topic gets one warning, whether or not its listener retains it', 
   expect(warningsFor(Retained)).toEqual([expect.stringContaining('lacks up to 10 of its retained')])
 })
 
-it.each([
-  ['says when its hold is firm', 3],
-])(
-  'scripts with one pid never block the thread of a listener that %s',
+it(
+  'scripts with one pid never block the thread of a listener',
   { tags: 'slow' },
-  (_kind, fitting) => {
+  () => {
     cluster(
       (on, world) => {
         const heard = on(2, (node) => listen(node, AnyNews))
@@ -100,7 +98,7 @@ it.each([
           world.awaitLinks()
           return own.some((text) => text.includes('may lose'))
         })
-        expect([heard.values.length, warnings]).toEqual([0, upTo(5).map((at) => at >= fitting)])
+        expect([heard.values.length, warnings]).toEqual([0, upTo(5).map((at) => at >= 3)])
         for (const name of ['begin', 'defer']) Reflect.deleteProperty(slicer, name)
         world.run(100)
       },

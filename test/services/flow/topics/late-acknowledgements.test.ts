@@ -1,21 +1,16 @@
 /** Light traffic of topics is acknowledged late, and nothing that waits for an acknowledgement is. */
 import { of } from 'rxjs'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
-import { FEATURES } from '../../../../src/services/flow/association/packet.ts'
 import { SendWindow } from '../../../../src/services/flow/association/send-window.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { AnyNews, Work } from '../cluster.ts'
 import { setUp } from '../working-nodes.ts'
 
-/** Returns two nodes that listen. @param isOlder whether the first one lacks the feature */
-function setUpTopic({ timerSlackMs = 100, isOlder = false, windowBytes = 2 ** 20 } = {}) {
-  const { one, two, run } = setUp(false, timerSlackMs, { windowBytes })
-  const { mesh, directory } = flowOf('test', one)
-  if (isOlder) {
-    const spy = vi.spyOn(directory, 'features', 'get').mockReturnValue(FEATURES)
-    onTestFinished(() => spy.mockRestore())
-  }
+/** Returns two nodes that listen. */
+function setUpTopic(limits = {}) {
+  const { one, two, run } = setUp(false, limits)
+  const { mesh } = flowOf('test', one)
   const publish = (bytes = 100, node = one) => rx.publishOne(node, AnyNews, 'a', 'x'.repeat(bytes))
   for (const node of [one, two]) rx.listen(node, AnyNews).subscribe()
   rx.handle(two, Work, ({ msg }) => of(msg), { offer: true }).subscribe()
@@ -71,14 +66,11 @@ it('a late acknowledgement does not count as a longer round trip', () => {
   expect(window.roundTripMs).toBeLessThanOrEqual(5)
 })
 
-it.each([{ isOlder: true }, { timerSlackMs: 0 }, { windowBytes: 32_768 }])(
-  'with %o, a message waits 5 ms',
-  (options) => {
-    const { publish, acknowledgedMs } = setUpTopic(options)
-    publish()
-    expect(acknowledgedMs()).toBe(5)
-  },
-)
+it('with a small `windowBytes`, a message waits 5 ms', () => {
+  const { publish, acknowledgedMs } = setUpTopic({ windowBytes: 32_768 })
+  publish()
+  expect(acknowledgedMs()).toBe(5)
+})
 
 it('a longer route raises the round trip, although its acknowledgements are late', () => {
   let nowMs = 0

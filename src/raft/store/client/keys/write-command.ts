@@ -133,8 +133,8 @@ export function writeCommand(
     then: then.map(writeOf),
     else: otherwise.map(writeOf),
   } as const
-  // Send a very complex command in decoded form even from version 2 on. The limits of that form
-  // then apply, so that older clients can read every value.
+  // Send a very complex command in decoded form even from version 2 on. That form is what
+  // enforces `maxMessageValues` on the written values.
   if (version >= 2 && values <= SURELY_SIMPLE) return command
   return { ...command, then: command.then.map(decoded), else: command.else.map(decoded) }
 }

@@ -70,7 +70,7 @@ export type StoreRequest = {
       readonly prefixes: readonly string[]
       readonly wait: boolean
       readonly first: Revision
-      /** Unused. A member of 0.16.0 refuses a request without `prefix`. */
+      /** `prefix` and `last` are sent only for members of 0.16.0, which require `prefix`. */
       readonly prefix?: string
       readonly last?: 0
     }

@@ -168,13 +168,10 @@ export class Handover {
     }
   }
 
-  /**
-   * Returns the association (session) with a process, or undefined if there is none or its first
-   * `mark` has yet to arrive.
-   */
+  /** Returns the association (session) with a process, or undefined if there is none. */
   partnerOf({ pid, incarnation }: Origin): Association | undefined {
     const to = this.#flow.mesh.peers.get(pid)?.association
-    return to?.incarnation === incarnation && to.features !== 0 ? to : undefined
+    return to?.incarnation === incarnation ? to : undefined
   }
 
   /**

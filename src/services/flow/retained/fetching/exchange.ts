@@ -12,10 +12,8 @@ import {
   last,
   map,
   mergeMap,
-  take,
   tap,
   timeout,
-  toArray,
 } from 'rxjs'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -83,12 +81,8 @@ export class Exchange {
     const [name, pattern, sums, more, fineSums] = this.#requestOf(pid, first)
     return defer(() => this.#host.fetch(pid, [name, pattern, sums, more, fineSums, true])).pipe(
       timeout({ each: SILENCE_MS, scheduler: this.#mesh.environment.scheduler }),
-      take(2),
-      toArray(),
-      map(([head]) => {
-        if (head === undefined) throw new ClusterError('REPLY_INVALID', 'the answer is empty')
-        return { head, count: Math.max(head[5] ?? 0, others.length === 0 ? 0 : 1) }
-      }),
+      last(),
+      map((head) => ({ head, count: Math.max(head[5] ?? 0, others.length === 0 ? 0 : 1) })),
     )
   }
 
@@ -100,8 +94,8 @@ export class Exchange {
   ask(pid: Pid, headTimeoutMs: number = SILENCE_MS): Observable<Fetched> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
     return this.#fetch(pid, first, headTimeoutMs).pipe(
-      concatMap((head) => {
-        return from(others).pipe(
+      concatMap((head) =>
+        from(others).pipe(
           mergeMap((patterns) => this.#fetch(pid, patterns), REQUESTS_MAX),
           tap(([, incarnation]) => {
             if (incarnation !== head[1])
@@ -109,8 +103,8 @@ export class Exchange {
           }),
           ignoreElements(),
           endWith(head),
-        )
-      }),
+        ),
+      ),
     )
   }
 

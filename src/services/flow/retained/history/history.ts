@@ -14,10 +14,6 @@ import { SubjectIndex } from './subject-index.ts'
 /** The overhead in bytes that each subject adds to its entries, for the `retainBytes` limit. */
 const SUBJECT_BYTES = 768
 /**
- * The fraction of `retainBytes` above which tombstones that no peer needs are dropped.
- */
-const TOMBSTONES_SHARE = 0.75
-/**
  * The most patterns whose list of entries is cached, at 8 bytes per entry. The instances of an
  * application tend to request the same few patterns.
  */
@@ -237,8 +233,7 @@ export class History {
   #makeRoom(): void {
     const { bytes } = this.#retention
     const { confirmed, spare } = this.#tombstones
-    while (confirmed.first !== undefined && this.bytes > TOMBSTONES_SHARE * bytes)
-      this.#removeFirst(confirmed.first)
+    while (confirmed.first !== undefined && this.bytes > bytes) this.#removeFirst(confirmed.first)
     while (spare.first !== undefined && this.bytes > bytes) this.#removeFirst(spare.first)
     while (this.bytes > bytes) {
       const slot = this.#written.first as Slot

@@ -38,8 +38,6 @@ import type { ServedStream } from './served-stream.ts'
  * round trip of 100 ms at 2,500 calls per second.
  */
 const LATE_MAX = 256
-/** A `cancel` after this fraction of the call's time is taken as a timeout. */
-const NEAR_DEADLINE = 0.9
 
 /**
  * The time that a call has left, measured from its arrival so that hosts need not compare clocks.
@@ -208,13 +206,9 @@ export class Starts {
    */
   cancelled(lane: Lane, id: number, reason: unknown): void {
     const late = lane.late.get(id)
-    if (late === undefined) return
-    const nowMs = this.#environment.monotonicMs()
-    const isOver = late.waitedMs + nowMs - late.startMs > NEAR_DEADLINE * late.budget.ms
-    const hasTimedOut = reason === 'timed-out' || isOver
-    if (!hasTimedOut && reason !== 'left') return
+    if (late === undefined || (reason !== 'timed-out' && reason !== 'left')) return
     lane.late.delete(id)
-    note(hasTimedOut ? 'timed-out' : 'left', late, nowMs)
+    note(reason, late, this.#environment.monotonicMs())
   }
 
   /** For tests: describes each field invariant that is violated. */

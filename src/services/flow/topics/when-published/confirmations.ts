@@ -170,7 +170,7 @@ export class Confirmations {
     const receiver = receivers.get(to) ?? { topic, to, queue, patterns: 0, end: 0 }
     this.#receivers.set(topic, receivers.set(to, receiver))
     receiver.patterns++
-    this.#stopLeaving(receiver)
+    this.#leaving.delete(receiver)
   }
 
   /**
@@ -272,12 +272,8 @@ export class Confirmations {
     receivers?.delete(receiver.to)
     if (receivers?.size === 0) this.#receivers.delete(receiver.topic)
     receiver.end = 0
-    this.#stopLeaving(receiver)
-    this.checkSoon()
-  }
-
-  #stopLeaving(receiver: Receiver): void {
     this.#leaving.delete(receiver)
+    this.checkSoon()
   }
 }
 

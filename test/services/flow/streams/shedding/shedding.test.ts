@@ -194,7 +194,7 @@ describe('Starts', () => {
     ['timed-out', 10, false],
     ['left', 500, true],
     [undefined, 500, false],
-    [undefined, 950, true],
+    [undefined, 950, false],
   ])('a cancel with the reason %s after a wait of %i ms shows overload, even after the reply: %s', (reason, waitMs, expected) => {
     const { call, occupy, time, service } = provider()
     for (const _ of upTo(8)) {
