@@ -156,6 +156,8 @@ it('options that would change a write are honoured or refused', async () => {
     ['cas', 'a', { ifRevision: 0, ttl: 5 }, 1],
     ['delete', 'a', { ttlMs: 5 }],
     ['transact', { then: [{ delete: 'a', ttlMs: 5 }] }],
+    ['transact', { then: [{ delete: 'a', lease: { lease: 1 } }] }],
+    ['transact', { if: [{ key: 'a', ifRevision: 0, lease: { lease: 1 } }], then: [] }],
     ['transact', { when: [], then: [] }],
     ['transact', { if: { key: 'a', ifRevision: 7 }, then: [] }],
     ['transact', { then: [], otherwise: [] }],
@@ -167,8 +169,16 @@ it('options that would change a write are honoured or refused', async () => {
     expect(() => loose[call]!(...args), JSON.stringify(args)).toThrow(`${call}: `)
   }
   expect(() => loose['transact']!({ then: [{ type: 'put', key: 'a', value: 1 }] })).toThrow('type: unknown option')
-  for (const options of [{ id: 1 }, { timeToLive: 5 }, { token: 7 }])
-    expect(() => loose['put']!('a', 1, options)).toThrow('unknown option')
+  const unknown = [{ id: 1 }, { timeToLive: 5 }, { tllMs: 5 }, { lifetimeMs: 5 }, { lock: {} }, { fence: 7 }, { token: 7 }]
+  for (const options of unknown) {
+    const refusal = `${Object.keys(options)[0]}: unknown option`
+    expect(() => loose['put']!('a', 1, options)).toThrow(refusal)
+    expect(() => loose['cas']!('a', { ifRevision: 0 }, 1, options)).toThrow(refusal)
+    expect(() => loose['update']!('a', () => 1, options)).toThrow(refusal)
+    expect(() => loose['delete']!('a', options)).toThrow(refusal)
+    expect(() => loose['deletePrefix']!('a', options)).toThrow(refusal)
+    expect(() => loose['transact']!({ then: [{ put: 'a', value: 1, ...options }] })).toThrow(refusal)
+  }
   await client.withLock('a', (lock) => client.put('a', 1, { lease: lock }), LONG)
   await first(client.watchMap().pipe(filter(({ size }) => size === 0)))
 })

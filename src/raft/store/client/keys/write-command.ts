@@ -99,7 +99,7 @@ export function writeCommand(
   }
   let values = 0
   const conditionOf = (condition: Condition): StoreCondition => {
-    checkWriteOptions(call, 'condition', condition, ['key', 'ifRevision', 'lease'])
+    checkWriteOptions(call, 'condition', condition, ['key', 'ifRevision'])
     checkArgument(call, 'ifRevision', condition.ifRevision, A_REVISION)
     return { key: fullKey(call, setup.prefix, condition.key), revision: condition.ifRevision }
   }
@@ -109,8 +109,7 @@ export function writeCommand(
       if ('put' in write && write.put !== undefined) {
         throw invalidArgument(call, ['write: expected put or delete, got both'])
       }
-      if ('ttlMs' in write && write.ttlMs !== undefined)
-        throw invalidArgument(call, ['ttlMs: a deletion cannot expire'])
+      checkWriteOptions(call, 'write', write, ['delete'])
       return { type: 'delete', key: fullKey(call, setup.prefix, write.delete) }
     }
     if (!('put' in write)) {
@@ -153,11 +152,8 @@ export function checkWriteOptions(
     return advice === undefined ? '' : ` (${advice})`
   }
   const unknown = unknownKeys(options as object, known, 'option', adviceFor)
-  if (unknown.length > 0)
-    throw invalidArgument(
-      call,
-      unknown.map(({ key, problem }) => `${key}: ${problem}`),
-    )
+  const issues = unknown.map(({ key, problem }) => `${key}: ${problem}`)
+  if (issues.length > 0) throw invalidArgument(call, issues)
 }
 
 /**
