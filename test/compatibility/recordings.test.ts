@@ -14,6 +14,7 @@ import {
   serve,
 } from '../../src/index.ts'
 import * as library from '../../src/index.ts'
+import { LIMIT_KEYS } from '../../src/node/config/config-codecs.ts'
 import { replayRecording } from '../../src/testing.ts'
 import { VALUES, fixture } from './fixtures.ts'
 import { burstOf } from './fixtures/bursts.js'
@@ -65,6 +66,17 @@ it.each(releasesSince('d40fa77c'))('replays the streams and topics of %s as the 
   const outputs = trace.filter(({ type }) => type === 'output')
   expect(outputs).toMatchObject([{ value: { msg: 7 } }, { value: { msg: 'plain' } }])
   expect(same).toBe(true)
+})
+
+it('parses and replays a recording of version 3 that has every limit, as the next release may write it', () => {
+  const [header = '', ...events] = textOf('d0e03ef6').split('\n')
+  const fields = JSON.parse(header)
+  const newer = { connect: 'eager', idleMs: 9_000, maxStreams: 9, maxDirectoryEntries: 9, topicBufBytes: 9_000, maxStallMs: 9_000, callsAfterStall: 'wait', maxTurnMs: 90 }
+  const limits = { ...fields.limits, ...newer }
+  expect(Object.keys(limits).toSorted()).toEqual(LIMIT_KEYS.toSorted())
+  const recording = parseRecording([JSON.stringify({ ...fields, version: 3, limits }), ...events].join('\n'))
+  expect(recording.limits).toEqual(limits)
+  expect(replayRecording(recording).inbox.added).toEqual([])
 })
 
 it('translates the link states and dead-letter reasons of version 1', () => {

@@ -2,10 +2,9 @@
 import 'reflect-metadata'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Logger } from '@nestjs/common'
-import { defineStream, serve as serveStream } from 'rx-cluster'
 import { ClusterClient, ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
 import { type AsyncWorld, type SimulationOptions, simulateAsync } from 'rx-cluster/testing'
-import { EMPTY, NEVER, type Observable, interval, lastValueFrom, of, tap, timer } from 'rxjs'
+import { NEVER, type Observable, interval, lastValueFrom, tap, timer } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const upTo = (length: number) => Array.from({ length }, (_, index) => index)
@@ -187,29 +186,6 @@ describe('in a flood', () => {
       for (const count of [600, 160]) await Promise.all([emit(count), world.sleep(50)])
       expect(heard).toEqual(upTo(760))
     }))
-
-  it.each(['always', 'after the probe'])('events go singly to an instance that refuses batches %s', { tags: 'slow' }, (when) =>
-    runWith({ service: 'mail' })({}, async ({ world, emit }) => {
-      const heard: number[] = []
-      const isText = (value: unknown) => typeof value === 'string'
-      let batches = 0
-      const older = (text: string) => {
-        const { isEvent, data } = JSON.parse(text)
-        if (isEvent) heard.push(data)
-        else batches++
-        return isEvent || (when !== 'always' && data.length === 0) ? EMPTY : of('[{"err":"no handler"}]')
-      }
-      const stream = defineStream({ name: 'nestjs/mail', request: isText, value: isText })
-      world.as(2, (node) => serveStream(node, stream, ({ msg }) => older(msg)).subscribe())
-      for (const count of [600, when === 'always' ? 161 : 160]) await Promise.all([emit(count), world.sleep(50)])
-      expect(heard).toEqual(upTo(when === 'always' ? 761 : 760))
-      // An older server logs each refusal, so the next flood tries no batch.
-      batches = 0
-      await emit(2_000)
-      await world.sleep(100)
-      expect(batches).toBe(0)
-    }),
-  )
 })
 
 it('a full window waits only 200 ms for an instance that has just frozen', { tags: 'slow' }, () =>

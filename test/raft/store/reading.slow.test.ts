@@ -6,7 +6,10 @@ import { type SimulatedGroup, withGroup } from './simulated-group.ts'
 import { type Lease, connectStore } from '../../../src/raft.ts'
 import { Pins } from '../../../src/raft/store/server/pins.ts'
 import { StoreState } from '../../../src/raft/store/state/store-state.ts'
-import { servicesOf } from '../../../src/common/ports/node-services.ts'
+import { groupChannel, servicesOf } from '../../../src/common/ports/node-services.ts'
+import { request } from '../../../src/index.ts'
+import { storeRequests, unpackReply } from '../../../src/raft/store/client/shared/store-requests.ts'
+import { unpackRecords } from '../../../src/raft/store/state/store-record.ts'
 
 const SMALL = { maxMessageBytes: 16_384, maxMessageValues: 100 }
 const times = <T>(length: number, make: (at: number) => T) =>
@@ -85,6 +88,16 @@ describe('a client', () => {
       fill(group, 1_000, 'x'.repeat(1_000))
       group.world.inject('bandwidth 100000 *>5')
       expect(group.call(5, (store) => store.list(''))).toHaveLength(1_000)
+    })
+  })
+
+  it('can ask for changes without `prefix` and `last`, which the next release drops', () => {
+    withGroup({}, (group) => {
+      fill(group, 3)
+      const channel = groupChannel(group.world.node(5), 'store', 's')
+      const value = { type: 'changes', prefixes: ['k/1'], first: 1, wait: false, client: [65_536, undefined, 65_536, 1_000] } as const
+      const { msg } = group.call(5, () => request(channel, 1, storeRequests('s'), value))
+      expect(unpackRecords(unpackReply(msg.packed!).changes![0])).toMatchObject([{ key: 'k/1' }])
     })
   })
 

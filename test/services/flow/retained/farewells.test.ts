@@ -119,6 +119,13 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
       expect([fetchRequestsAfter([1]), subjects(2).length, subjects(3).length]).toEqual([0, 301, 301])
     }))
 
+  it('a close causes no repair without the five feature bits, which the next release drops', () =>
+    run(({ flow, start, fetchRequestsAfter }) => {
+      for (const pid of [1, 2, 3]) Object.defineProperty(flow(pid).directory, 'features', { value: 0 })
+      start()
+      expect(fetchRequestsAfter([1])).toBe(0)
+    }))
+
   it.each([0, 200, 5_000])('a keeper that a close of %i ms has missed gets the last write from another', (closeTimeoutMs) =>
     run(
       ({ world, start, write, fetchRequestsAfter, subjects }) => {

@@ -140,6 +140,21 @@ describe.each(['partition 1,3|2,4', 'cut 1-2', 'cut 1>2', 'cut 2>1'])('after "%s
       {},
       4,
     ))
+
+  it('nothing is lost if a `resume` lacks its last field, which the next release drops', () =>
+    run(
+      (all) => {
+        for (const pid of [1, 2]) {
+          const offlineQueues = flowOf('test', all.world.node(pid)).offlineQueues!
+          const received = offlineQueues.received.bind(offlineQueues)
+          offlineQueues.received = (from, message) =>
+            received(from, { ...message, fields: message.fields.slice(0, 7) })
+        }
+        expect(split(all).values).toContain(79)
+      },
+      {},
+      4,
+    ))
 })
 
 it('a listener that opens during a split learns of its end, even if nothing was kept', () =>

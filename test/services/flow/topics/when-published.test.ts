@@ -3,6 +3,7 @@ import { NEVER, concat, defer, map, range, repeat, take, takeUntil, takeWhile, t
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { MESSAGE, PacketWriter } from '../../../../src/services/flow/association/packet.ts'
+import { Directory } from '../../../../src/services/flow/directory/directory.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { World } from '../../../../src/testing.ts'
 import { onBus } from '../bus/on-bus.ts'
@@ -355,6 +356,15 @@ describe('a node that closes slowly', () => {
       closeSlowly(on, world)
       expect(send(on, 1, 100)).toEqual([false])
     }))
+})
+
+it('is true without the five feature bits, which the next release drops', () => {
+  const features = vi.spyOn(Directory.prototype, 'features', 'get').mockReturnValue(0)
+  onTestFinished(() => features.mockRestore())
+  cluster((on) => {
+    const heard = follow(on, 2)
+    expect([send(on), heard.values.length]).toEqual([[true], 1])
+  })
 })
 
 it('asks behind the messages that are held, and is false at the timeout', () =>
