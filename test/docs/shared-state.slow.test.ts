@@ -8,9 +8,8 @@ import { z } from 'zod'
 import { Program } from '../../harness/program.js'
 import { seededRandom } from '../../src/common/base/seeded-random.ts'
 import { type ClusterNode, retainedMap } from '../../src/index.ts'
-import { type Store, type UpdateOnceResult, openStore } from '../../src/raft.ts'
+import { type Store, type UpdateOnceResult, openStore, updateOnce } from '../../src/raft.ts'
 import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts'
-import { updateOnce as copiedRecipe } from '../compatibility/update-once-recipe.ts'
 import { collectWarnings } from '../habits/kit.ts'
 import { upTo } from '../services/flow/cluster.ts'
 import { textOf } from './documents.ts'
@@ -21,7 +20,6 @@ import { recipeOf } from './recipes.ts'
 const { Readings, report, deviceState } = await recipeOf('shared-state', 'deviceState')
 const { dailyCounts } = await recipeOf('shared-state', 'dailyCounts')
 const { stockOf } = await recipeOf('shared-state', 'stockOf')
-const { updateOnce } = await recipeOf('../appendix/upgrade-from-older', 'updateOnce')
 
 const MEMBERS = [1, 2, 3]
 const INSTANCES = [4, 5, 6, 7]
@@ -85,7 +83,7 @@ function shopOf(world: AsyncWorld, stocks: Map<number, Stock>) {
   const at = <T>(pid: number, call: (stock: Stock) => T) => world.as(pid, () => call(stocks.get(pid)!))
   const read = (key: string) => at(5, async ({ store }) => (await firstValueFrom(store.get(key)))?.value)
   const once = (pid: number, key: string, requestId: string | undefined, change = (count = 0): unknown => count + 1): Promise<void> =>
-    at(pid, ({ store }) => updateOnce(store, { key, schema: z.number(), requestId }, change))
+    at(pid, ({ store }) => firstValueFrom(updateOnce(store, { key, schema: z.number(), requestId }, change).pipe(timeout(5_000))))
   return { world, at, read, once }
 }
 
@@ -189,18 +187,6 @@ describe('updateOnce', { tags: 'simulation' }, () => {
         await Promise.all([once(4, `${ms}`, 'order', take), world.sleep(ms).then(() => once(5, `${ms}`, 'order', take))])
         expect(await read(`${ms}`)).toBe(0)
       }
-    }))
-
-  it('applies a request once beside instances with the recipe of 0.11.0', () =>
-    withShop(async ({ world, at, read, once }) => {
-      for (const ms of upTo(30)) {
-        const order = { key: 'sold', schema: z.number(), requestId: `"é/${ms}` }
-        await Promise.all([
-          world.sleep(15).then(() => once(4, order.key, order.requestId)),
-          world.sleep(ms).then(() => at(5, ({ store }) => copiedRecipe(store, order, (count = 0) => count + 1))),
-        ])
-      }
-      expect(await read('sold')).toBe(30)
     }))
 
   it('tells keys and ids apart that have slashes, and keeps their markers under done/ for ten minutes', () =>

@@ -58,12 +58,12 @@ describe('the manual', () => {
     expect(indented).toEqual([])
   })
 
-  it('names earlier releases only in the upgrade guides and in versions.md', () => {
+  it('names earlier releases only in versions.md', () => {
     const releases: string[] = read('docs/appendix/versions.md').match(/(?<=^\| )[\d.]+(?= \| `)/gm) ?? []
     expect(releases).toContain('0.1.0')
     const pages = DOCUMENTS.filter(
       ({ path }) =>
-        /^docs\/.+\//.test(path) && !/\/(upgrade|upgrade-from-older|versions)\.md$/.test(path),
+        /^docs\/.+\//.test(path) && path !== 'docs/appendix/versions.md',
     )
     const named = pages.flatMap(({ path, text }) =>
       (text.match(/\d+(\.\d+)+/g) ?? [])
