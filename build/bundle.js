@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 
 /** The programs that the library starts in a thread or process of their own. */
@@ -37,6 +38,12 @@ const FOR_TOOLS = {
   'transports/zmq/zmq-transport': 'node/transports/zmq/zmq-transport',
 }
 
+/**
+ * The package that is copied into `dist`. Its `main` file is UMD, whose imports esbuild and ncc do
+ * not follow, so as a dependency it would break the bundles of applications.
+ */
+const INLINED = 'jsonc-parser'
+
 /** Tells by its own file name whether an application has bundled the library. */
 const LIBRARY_FOLDER = 'testing/library-folder'
 /** Has the dynamic imports of the core, which would make tsx rewrite all of it. */
@@ -66,7 +73,9 @@ export async function bundle(root, entries) {
     platform: 'node',
     tsconfig: join(root, 'tsconfig.build.json'),
     transform: { target: 'node20.19' },
-    external: (specifier) => !specifier.startsWith('.') && !isAbsolute(specifier),
+    external: (specifier) =>
+      !specifier.startsWith('.') && !isAbsolute(specifier) && specifier !== INLINED,
+    resolve: { mainFields: ['module'] },
     preserveEntrySignatures: 'strict',
     // The bundle runs what the source runs, which is what most tests import.
     treeshake: false,
@@ -78,6 +87,7 @@ export async function bundle(root, entries) {
       minify: false,
       minifyInternalExports: false,
       comments: { jsdoc: false },
+      banner: ({ moduleIds }) => (moduleIds.some(isInlined) ? licenceOf(INLINED) : ''),
       chunkFileNames: ({ moduleIds }) => `${requiredFolders(moduleIds)[0] ?? 'chunks'}/[name].js`,
       codeSplitting: {
         groups: [
@@ -139,6 +149,16 @@ function staticImportsOf(entry, graph) {
   }
   reached.delete(entry)
   return reached
+}
+
+/** @param {string} id the path of a module */
+function isInlined(id) {
+  return id.split(sep).includes(INLINED)
+}
+
+/** Returns a comment with the licence of a package, which bundlers keep. @param {string} name */
+function licenceOf(name) {
+  return `/*! ${name}\n\n${read(fileURLToPath(import.meta.resolve(`${name}/LICENSE.md`)))}*/`
 }
 
 /** @param {string} file */

@@ -38,7 +38,7 @@ export const SHARED = slow([
   'discovery/{seeds,joining/one-node}',
   'examples/{board-room,consensus-marbles,elect,register}',
   'node/{closed-loops,fuzz,large,large-cluster,occasional}',
-  'node/{channels/channels,config/json-error,protocol/*,receiving/replies-model,recording/*}',
+  'node/{channels/channels,protocol/*,receiving/replies-model,recording/*}',
   'observability/{replica-problems,replicas}',
   'raft/replication/{commands/*,health/*,members/*,state/versions}',
   'raft/storage/{every-byte,power-failures}',

@@ -12,8 +12,10 @@ import { timeProblem } from '../common/keys/chain-problems.ts'
 import { readCertificates } from '../common/keys/read-credentials.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { TLS_FILES, TlsConfig } from '../common/model/tls.ts'
-import { CommandError, replaceFile } from './errors.ts'
-import { portablePath } from './invocation.ts'
+import { decodeUtf8 } from '../common/base/decode-utf8.ts'
+import { CommandError } from './errors.ts'
+import { replaceFile } from './write-files.ts'
+import { portablePath } from '../common/runtime/shell-words.ts'
 import { createKeyDirectory, ignoreSecrets, writeSecret } from './key-files.ts'
 
 /**
@@ -126,9 +128,9 @@ export function certificateDirectory(tls: TlsConfig | undefined): string | undef
  */
 export async function recordPids(directory: string, pids: Iterable<Pid> = []): Promise<Pid[]> {
   const file = join(directory, ISSUED_FILE)
-  const text = existsSync(file) ? await readFile(file, 'utf8') : ''
-  // Strip zero bytes, because Windows PowerShell appends UTF-16.
-  const listed = text.replaceAll('\0', '').match(/\d+/g) ?? []
+  const { text, problem } = decodeUtf8(existsSync(file) ? await readFile(file) : new Uint8Array())
+  if (text === undefined) throw new CommandError(`cannot read ${file}: ${problem}`)
+  const listed = text.match(/\d+/g) ?? []
   const found = (await readdir(directory)).flatMap((name) => /^node-(\d+)\./.exec(name)?.[1] ?? [])
   const all = [...new Set([...listed, ...found, ...pids].map(Number))].sort((a, b) => a - b)
   await replaceFile(file, `${all.join('\n')}\n`)

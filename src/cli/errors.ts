@@ -1,11 +1,7 @@
 /** Formats the error of a failed command, and returns the exit code for it. */
 import { isError } from '../common/base/built-ins.ts'
 import { ClusterError, type ErrorCode } from '../common/model/cluster-error.ts'
-import { dirname } from 'node:path'
-import { whenReleased } from '../common/files/windows.ts'
-import { mkdirCommand } from './invocation.ts'
 import { EXIT } from './exit-codes.ts'
-import { chmod, chown, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 
 const EXIT_CODES: Partial<Record<ErrorCode, number>> = {
   CONFIG_UNREADABLE: EXIT.config,
@@ -67,52 +63,4 @@ function lacksDescriptors(error: unknown): error is Error {
   if (!isError(error)) return false
   const { code } = error as NodeJS.ErrnoException
   return code === 'EMFILE' || code === 'ENFILE'
-}
-
-/**
- * Writes an output file of a command.
- * @throws CommandError with advice on what to do
- */
-export async function writeOutput(path: string, text: string, mode?: number): Promise<void> {
-  try {
-    await writeFile(path, text, { mode })
-  } catch (error) {
-    throw new CommandError(`cannot write ${path}: ${writeProblem(path, error)}`, { cause: error })
-  }
-}
-
-/**
- * Replaces a file atomically, by renaming a temporary file. Follows a symbolic link, and keeps the
- * mode and, if permitted, the owner.
- */
-export async function replaceFile(path: string, text: string): Promise<void> {
-  const target = await realpath(path).catch(() => path)
-  const former = await stat(target).catch(() => undefined)
-  const next = `${target}.${process.pid}.new`
-  try {
-    await writeOutput(next, text, former?.mode)
-    if (former !== undefined) {
-      await chmod(next, former.mode)
-      await chown(next, former.uid, former.gid).catch(() =>
-        console.error(`Warning: ${path} now belongs to you: check that the nodes can read it`),
-      )
-    }
-    await whenReleased(() => rename(next, target))
-  } finally {
-    await rm(next, { force: true }).catch(() => undefined)
-  }
-}
-
-function writeProblem(path: string, error: unknown): string {
-  const { code, message } = error as NodeJS.ErrnoException
-  switch (code) {
-    case 'ENOENT':
-      return `there is no directory ${dirname(path)}; create it first (${mkdirCommand(dirname(path))})`
-    case 'EISDIR':
-      return 'it is a directory; specify a file'
-    case 'EACCES':
-      return 'permission denied; choose a different path'
-    default:
-      return message
-  }
 }

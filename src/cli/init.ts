@@ -1,6 +1,7 @@
 /** `rx-cluster init`: writes the config of a new cluster, and prints how to start its nodes. */
 import { Command } from 'commander'
-import { CommandError, replaceFile } from './errors.ts'
+import { CommandError } from './errors.ts'
+import { replaceFile } from './write-files.ts'
 import {
   createKeyDirectory,
   createKeyFiles,
@@ -11,7 +12,13 @@ import {
 import { integerParser } from './numbers.ts'
 import { isIP, isIPv6 } from 'node:net'
 import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../common/model/endpoint.ts'
-import { portablePath, programName, quoted, quotedForSsh } from './invocation.ts'
+import { programName } from './invocation.ts'
+import {
+  portablePath,
+  quoted,
+  quotedPath,
+  quotedRemotePath,
+} from '../common/runtime/shell-words.ts'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { ConfigInput, ListConfig, MemberConfig } from '../node/config/config-input.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -207,7 +214,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
       ? former.peers.some(({ publicKey }) => publicKey !== undefined)
       : !isTls && secretFile === undefined && (options.keys === true || !isLocal)
   if (options.keys === true && !hasKeys) {
-    const advice = `leave out --keys, or first run keygen --cluster ${quoted(path)} --write`
+    const advice = `leave out --keys, or first run keygen --cluster ${quotedPath(path)} --write`
     throw new CommandError(`${path} lists no public keys, so new nodes cannot have any: ${advice}`)
   }
   const write = (publicKeys?: ReadonlyMap<Pid, string>): Promise<void> => {
@@ -238,7 +245,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
   else
     for (const line of summary(path, nodes, next, isLocal, isPlain)) console.log(escapeText(line))
   if (isPlain && !decoded.insecure && exposedNodes(decoded).length > 0) {
-    const advice = `give them all a cluster secret, or run keygen --cluster ${quoted(path)} --write`
+    const advice = `give them all a cluster secret, or run keygen --cluster ${quotedPath(path)} --write`
     console.error(escapeText(`Warning: the nodes cannot start without keys: ${advice}`))
   }
   if (!json && isPlain && options.hosts !== undefined && options.add !== true) {
@@ -386,12 +393,17 @@ function firstPort(host: string, former: readonly MemberConfig[]): number {
 
 /** The command that starts a node in the current directory. */
 function upCommand(path: string, node: NewNode): string {
-  const key = keyOption(node).map(quoted)
-  return [programName(), 'up', quoted(path), node.pid, ...key].join(' ')
+  const [option, file] = keyOption(node)
+  const key = file === undefined ? [] : [option, quotedPath(file)]
+  return [programName(), 'up', quotedPath(path), node.pid, ...key].join(' ')
 }
 
 /** Returns the `up` arguments that pass the node's secret file. Certificates need none. */
-function keyOption({ keyFile, certFile, secretFile }: NewNode): readonly string[] {
+function keyOption({
+  keyFile,
+  certFile,
+  secretFile,
+}: NewNode): readonly [option?: string, file?: string] {
   if (secretFile !== undefined) return ['--secret', secretFile]
   return keyFile === undefined || certFile !== undefined ? [] : ['--key', keyFile]
 }
@@ -406,18 +418,20 @@ function copies(
     const parsed = isLoopback(endpoint) ? undefined : parseHostEndpoint(endpoint)
     return parsed !== undefined && !hosts.includes(parsed.host) ? [parsed.host] : []
   })
-  return [...new Set(others)].map((host) => `scp ${quoted(path)} ${quoted(host)}:`)
+  return [...new Set(others)].map((host) => `scp ${quotedPath(path)} ${quoted(host)}:`)
 }
 
 /** The commands that copy a node's files to its machine, and start it there. */
 function remote(path: string, node: NewNode): readonly string[] {
   const { pid, host } = node
-  const key = keyOption(node)
+  const [option, file] = keyOption(node)
   const target = isIPv6(host) ? `[${host}]` : host
-  const up = [basename(path), String(pid), ...key.map((word) => basename(word))]
+  const files = file === undefined ? [path] : [path, file]
+  const key = file === undefined ? [] : [option, quotedRemotePath(basename(file))]
+  const up = [quotedRemotePath(basename(path)), pid, ...key]
   return [
-    `scp ${[path, ...key.slice(1), `${target}:`].map(quoted).join(' ')}`,
-    `ssh -t ${quoted(host)} npx rx-cluster up ${up.map(quotedForSsh).join(' ')}`,
+    `scp ${files.map(quotedPath).join(' ')} ${quoted(`${target}:`)}`,
+    `ssh -t ${quoted(host)} npx rx-cluster up ${up.join(' ')}`,
   ]
 }
 
@@ -429,14 +443,14 @@ function remoteWithTls(path: string, node: NewNode, { tls }: ListConfig): readon
   const { pid, host, certFile, keyFile = '' } = node
   const target = isIPv6(host) ? `[${host}]` : host
   const start = [
-    `scp ${quoted(path)} ${quoted(`${target}:`)}`,
-    `ssh -t ${quoted(host)} npx rx-cluster up ${quotedForSsh(basename(path))} ${pid}`,
+    `scp ${quotedPath(path)} ${quoted(`${target}:`)}`,
+    `ssh -t ${quoted(host)} npx rx-cluster up ${quotedRemotePath(basename(path))} ${pid}`,
   ]
   if (certFile === undefined) return start
   const folder = dirname(tls?.caFile ?? '')
-  const files = [certificateFilesIn(dirname(certFile)).caFile, certFile, keyFile].map(quoted)
+  const files = [certificateFilesIn(dirname(certFile)).caFile, certFile, keyFile].map(quotedPath)
   return [
-    `ssh ${quoted(host)} mkdir -p ${quotedForSsh(folder)}`,
+    `ssh ${quoted(host)} mkdir -p ${quotedRemotePath(folder)}`,
     `scp ${files.join(' ')} ${quoted(`${target}:${folder}/`)}`,
     ...start,
   ]

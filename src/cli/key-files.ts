@@ -5,7 +5,7 @@ import type { Pid } from '../common/model/pid.ts'
 import { formatKey } from '../common/keys/key-text.ts'
 import { generateKeyPair } from '../common/keys/x25519.ts'
 import { join } from 'node:path'
-import { portablePath } from './invocation.ts'
+import { portablePath } from '../common/runtime/shell-words.ts'
 
 const SECRET_MODE = 0o600
 const DIRECTORY_MODE = 0o700

@@ -3,7 +3,8 @@
  * files.
  */
 import { Command } from 'commander'
-import { CommandError, replaceFile } from './errors.ts'
+import { CommandError } from './errors.ts'
+import { replaceFile } from './write-files.ts'
 import { createKeyFiles, keyFileOf, writeSecret } from './key-files.ts'
 import type { Config } from '../node/config/config.ts'
 import { EXIT_HELP } from './exit-codes.ts'

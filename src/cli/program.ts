@@ -5,8 +5,6 @@ import { EXIT } from './exit-codes.ts'
 import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { readFileSync } from 'node:fs'
-import { decodeUtf8 } from '../common/base/decode-utf8.ts'
-import { readFile } from 'node:fs/promises'
 import { escapeLines } from '../common/base/escape-text.ts'
 
 /** The commands, in help order. They load lazily, because loading all takes 0.5 s. */
@@ -35,7 +33,7 @@ const OUTPUT = {
 /** Runs a command line. @returns the exit code of a failure; a command may set another one */
 export async function runProgram(args: readonly string[]): Promise<number | undefined> {
   try {
-    await checkEncoding(args)
+    checkEncoding(args)
     const program = await createProgram(args[0])
     if (args.length > 0) await program.parseAsync(args, { from: 'user' })
     else program.outputHelp({ error: true })
@@ -78,17 +76,11 @@ function packageVersion(): string {
   return (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version
 }
 
-/**
- * Rejects an argument that is not UTF-8. Node.js replaces invalid bytes with U+FFFD, so this reads
- * the originals from `/proc`. Outside Linux or under npx they are gone, and it only warns.
- */
-async function checkEncoding(args: readonly string[]): Promise<void> {
-  if (!args.some((text) => text.includes('\uFFFD'))) return
-  const commandLine = await readFile('/proc/self/cmdline', 'latin1').catch(() => '')
-  const originals = commandLine.split('\0').slice(-args.length - 1, -1)
-  for (const [index, original] of originals.entries()) {
-    const { problem } = decodeUtf8(Buffer.from(original, 'latin1'))
-    if (problem !== undefined) throw new UsageError(`argument ${index + 1}, ${problem}`)
-  }
-  console.error('Warning: an argument contains U+FFFD, so it may not have been valid UTF-8')
+/** Rejects an argument that contains U+FFFD, which Node.js puts in place of invalid UTF-8. */
+function checkEncoding(args: readonly string[]): void {
+  const index = args.findIndex((text) => text.includes('\uFFFD'))
+  if (index < 0) return
+  throw new UsageError(
+    `argument ${index + 1} is not UTF-8 text, or contains U+FFFD: convert it to UTF-8`,
+  )
 }

@@ -7,7 +7,8 @@ import { whenReleased } from '../common/files/windows.ts'
 import { isIssuer } from '../common/keys/chain-problems.ts'
 import { readCertificates } from '../common/keys/read-credentials.ts'
 import { createCertificate, issuerIn, orderOfCa, signerOf } from './certificate-files.ts'
-import { CommandError, replaceFile } from './errors.ts'
+import { CommandError } from './errors.ts'
+import { replaceFile } from './write-files.ts'
 
 /** Appends a new CA to `ca.crt`. Its key becomes `ca.key`, and the former one `ca.old.key`. */
 export async function addCa(directory: string): Promise<void> {

@@ -7,7 +7,7 @@ import { readRecording } from './show/read-recording.ts'
 import { renderRecordingSvg } from './show/recording-svg.ts'
 import { contentToJson } from '../common/codec/json-envelope.ts'
 import { integerParser } from './numbers.ts'
-import { writeOutput } from './errors.ts'
+import { writeOutput } from './write-files.ts'
 import { jsonLine } from '../common/base/escape-text.ts'
 
 const COLUMNS_DEFAULT = 100

@@ -17,9 +17,8 @@ import { groupChannel } from '../common/ports/node-services.ts'
 import { request } from '../services/requests/request.ts'
 import { type MemberStatus, storeRequests } from '../raft/store/client/shared/store-requests.ts'
 import { JOIN_HELP } from './join-target.ts'
-import { describeJsonError } from '../node/config/json-error.ts'
+import { findJsonProblems } from '../node/config/json-problems.ts'
 import { escapeLines, escapeText, jsonLine } from '../common/base/escape-text.ts'
-import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { parseExactJson } from './parse-json.ts'
 import { locks } from './store/locks.ts'
@@ -288,7 +287,7 @@ function valueOf(text: string): unknown {
     // Allow for a leading single quote, which cmd.exe does not strip.
     if (/^\s*(?:'?[{[]|")/.test(text)) {
       const warning = 'Warning: the value looks like malformed JSON, so it is stored as a string'
-      const reason = hideSecrets(describeJsonError(text, error))
+      const reason = findJsonProblems(text).syntaxError
       console.error(paintLines(`${warning}: ${reason}`, process.stderr))
     }
     return text

@@ -3,15 +3,17 @@ import { COLORED, JSON_LINES, type LineFormat, type ParsedLine } from './up/line
 import { type MetricsAddress, parseMetricsAddress, serveMetrics } from './up/metrics-server.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { Command } from 'commander'
-import { CommandError, writeOutput } from './errors.ts'
+import { CommandError } from './errors.ts'
+import { writeOutput } from './write-files.ts'
 import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import { PID_MAX } from '../common/model/pid.ts'
 import { access } from 'node:fs/promises'
 import { createNode } from '../node/create-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
+import { type NodeServices, servicesOf } from '../common/ports/node-services.ts'
 import { dirname } from 'node:path'
-import { mkdirCommand } from './invocation.ts'
+import { mkdirCommand } from '../common/runtime/shell-words.ts'
 import {
   type DiscoveryOptions,
   DISCOVERY_HELP,
@@ -212,9 +214,11 @@ async function sendLines(
       stop()
     })
   }
+  const { maxMessageBytes } = (servicesOf(node) as NodeServices).limits
+  const lineBytesMax = format.lineBytesMax(maxMessageBytes)
   let refused = 0
   try {
-    for await (const { number, text, problem } of readLines(process.stdin)) {
+    for await (const { number, text, problem } of readLines(process.stdin, lineBytesMax)) {
       const parsed: ParsedLine =
         text === undefined ? { type: 'invalid', problem } : format.parse(text)
       if (parsed.type === 'envelope') node.outbox.next(parsed.envelope)

@@ -16,7 +16,6 @@ import { messageOf } from '../common/base/thrown-text.ts'
 import { requireDescriptors } from '../common/runtime/free-descriptors.ts'
 import { standInFor } from '../common/ports/stand-ins.ts'
 import { systemEnvironment } from '../common/runtime/system.ts'
-import { readConfig } from './config/read-config.ts'
 import { readSecrets } from '../common/keys/read-secrets.ts'
 import { ignoredVariables, needsVariable } from './key-variables.ts'
 import { checkTransport } from './check-transport.ts'
@@ -27,7 +26,12 @@ import { memoryTransport } from './transports/memory/memory-transport.ts'
 import { runtime } from '../common/runtime/runtime.ts'
 import { transportOf } from '../common/model/endpoint.ts'
 import { warnOfLoopbackName } from './loopback-name.ts'
-import { loadNatsConnections, loadTlsTransport, loadZmqTransport } from './lazy-modules.ts'
+import {
+  loadConfigReader,
+  loadNatsConnections,
+  loadTlsTransport,
+  loadZmqTransport,
+} from './lazy-modules.ts'
 
 /**
  * The free file descriptors required before importing a transport. Node.js opens all of the
@@ -79,7 +83,9 @@ export async function createNode(
   const { secretKey, secretKeyFile, clusterSecret, clusterSecretFile, ...settings } = overrides
   const sources = { secretKey, secretKeyFile, clusterSecret, clusterSecretFile }
   const clusterConfig: Config =
-    typeof config === 'string' || isUrl(config) ? await readConfig(config) : decodeConfig(config)
+    typeof config === 'string' || isUrl(config)
+      ? await (await loadConfigReader()).readConfig(config)
+      : decodeConfig(config)
   // Validate the config and secrets before loading the transport, so that their errors are reported
   // even if ZeroMQ cannot be loaded.
   const secrets = await readSecrets(

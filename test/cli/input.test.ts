@@ -8,7 +8,7 @@ import { readConfig } from '../../src/node/config/read-config.ts'
 import { readLines } from '../../src/raft/backup/read-lines.ts'
 import { writeFile } from 'node:fs/promises'
 
-async function linesOf(chunks: Uint8Array[], bytesMax?: number) {
+async function linesOf(chunks: Uint8Array[], bytesMax = 1_000) {
   const lines = []
   for await (const line of readLines(Readable.from(chunks), bytesMax))
     lines.push(line.text ?? line.problem)
@@ -25,16 +25,16 @@ describe('readLines', () => {
         'a\u2028b',
         '',
         '\uFFFD',
-        '\uFEFF😀',
+        '😀',
       ])
     }
   })
 
-  it('reports an invalid byte and a long line by position, and continues', async () => {
+  it('reports an invalid byte and a long line by line number, and continues', async () => {
     const chunks = [Buffer.from('a\né\uFFFD'), Buffer.from('\xE9\n123456789\nb\n', 'latin1')]
     expect(await linesOf(chunks, 8)).toEqual([
       'a',
-      'line 2, column 3: byte 0xE9 is not valid UTF-8; convert the text to UTF-8',
+      'line 2: this is not UTF-8 text; convert it to UTF-8',
       'line 3: longer than 8 bytes',
       'b',
     ])
@@ -50,9 +50,10 @@ describe('readLines', () => {
   })
 
   it('yields no line of UTF-16', async () => {
-    expect(await linesOf([Buffer.from('\uFEFFa\nb\n', 'utf16le')])).toEqual([
-      expect.stringContaining('UTF-16'),
-    ])
+    const bytes = Buffer.from('\uFEFFa\nb\n', 'utf16le')
+    for (const input of [bytes, bytes.subarray(2)]) {
+      expect(await linesOf([input])).toEqual([1, 2, 3].map((line) => `line ${line}: this is not UTF-8 text; convert it to UTF-8`))
+    }
   })
 })
 
@@ -89,12 +90,22 @@ describe('a config', () => {
     ])
   })
 
-  it('in another encoding is refused with the position, also with CR line ends', async () => {
+  it.each(['latin1', 'utf16le'] as const)('in %s is refused as not UTF-8', async (encoding) => {
     await using files = await directory()
     const path = join(files.path, 'a')
-    await writeFile(path, '{\r"cluster": "café"}', 'latin1')
-    await expect(readConfig(path)).rejects.toThrow(
-      'line 2, column 16: byte 0xE9 is not valid UTF-8',
-    )
+    await writeFile(path, `${encoding === 'latin1' ? '' : '\uFEFF'}{"cluster": "café"}`, encoding)
+    await expect(readConfig(path)).rejects.toThrow('is not JSON: this is not UTF-8 text')
   })
+
+  it('with 60,000 duplicate keys gets a short error', async () => {
+    await using files = await directory({ a: `{${Array(60_000).fill('"bufSize":1').join(',\n')}}` })
+    const error = await readConfig(join(files.path, 'a')).catch((thrown) => thrown)
+    expect([error.code, error.issues.length]).toEqual(['CONFIG_INVALID', 10])
+    expect(error.issues[0]).toMatch(/^line 2, column 1: .*"bufSize" again \(first seen at line 1, column 2\)$/)
+  })
+})
+
+it('a command refuses an argument that contains U+FFFD', async () => {
+  const { code, err } = await commandHere('check', 'caf\uFFFD.json')
+  expect([code, err]).toEqual([2, expect.stringContaining('argument 2 is not UTF-8 text')])
 })

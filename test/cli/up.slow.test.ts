@@ -211,7 +211,7 @@ describe('the JSON format', () => {
     expect(await two.line(containing('"envelope"'))).toContain('"msg":"a\\u2028b"')
     expect((await one.ended).code).toBe(1)
     expect(one.lines.filter(containing('"error"')).map((line) => JSON.parse(line))).toMatchObject([
-      { line: 1, problem: expect.stringContaining('column 20: byte 0xE9') },
+      { line: 1, problem: expect.stringContaining('not UTF-8 text') },
       { line: 2, problem: expect.stringContaining('$bigint') },
     ])
   })
@@ -340,5 +340,36 @@ describe('discovery', () => {
   ])('refuses %s %s with %o, and says what to do', (path, pid, options, text) => {
     expect(() => nodeOf(path, pid, options)).toThrow(text)
     expect(nodeOf(undefined, undefined, { pid: 3, endpoint }).config).toMatchObject({ endpoint })
+  })
+})
+
+describe('a line that is too long', () => {
+  beforeEach(() => writeFile(config, JSON.stringify({ ...ipcConfig(nodes.path, 2), maxMessageBytes: 100_000 })))
+
+  it.each([
+    ['plain', [], 'hello'],
+    ['JSON', ['--json'], '{"pid":2,"msg":"hello"}'],
+  ])('is refused in the %s format before it ends, and the next line is sent', async (_, flags, next) => {
+    const [one, two] = [up('1', ...flags), up('2')]
+    one.child.stdin!.write('x'.repeat(1_000_000))
+    expect((await one.line(containing('line 1: longer than'))).length).toBeLessThan(200)
+    one.writeLine(`\n${next}`)
+    expect(await two.line(containing('1: '))).toBe('1: hello')
+  })
+
+  it.each([
+    ['plain', [], `@2 ${'x'.repeat(100_010)}`],
+    ['JSON', ['--json'], JSON.stringify({ pid: 2, msg: 'x'.repeat(200_000) })],
+  ])('for its message is not printed again in the %s format', async (_, flags, line) => {
+    const one = up('1', ...flags)
+    one.writeLine(line)
+    expect((await one.line(containing('maxMessageBytes'))).length).toBeLessThan(500)
+  })
+
+  it('does not include a JSON line whose escapes make a fitting message long', async () => {
+    const [one, two] = [up('1', '--json'), up('2', '--json')]
+    const msg = '\u0001'.repeat(99_000)
+    one.writeLine(JSON.stringify({ pid: 2, msg }))
+    expect(JSON.parse(await two.line(containing('"envelope"'))).msg).toBe(msg)
   })
 })

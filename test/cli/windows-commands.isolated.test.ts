@@ -6,7 +6,7 @@ import { tempFolder } from '../../harness/temp-folder.js'
 import { loadAsWindows } from '../windows.ts'
 
 await loadAsWindows()
-const { mkdirCommand, quotedForSsh, quotedPath } = await import('../../src/cli/invocation.ts')
+const { mkdirCommand, quotedRemotePath, quotedPath } = await import('../../src/common/runtime/shell-words.ts')
 const { certificateFilesIn } = await import('../../src/cli/certificate-files.ts')
 const { commandHere } = await import('./command.ts')
 
@@ -21,7 +21,7 @@ it.each([
 })
 
 it('a word for a server is quoted for both shells', () => {
-  expect(quotedForSsh('my keys')).toBe(`"'my keys'"`)
+  expect(quotedRemotePath('my keys')).toBe(`"'my keys'"`)
 })
 
 it('the advice to create a directory works in cmd.exe', () => {

@@ -33,7 +33,7 @@ function hugeFileOf(text: string): string {
 describe('show', { tags: 'slow' }, () => {
   it.for([
     ['a log', LOG, 'line 1: expected {"format":"rx-cluster recording",…}'],
-    ['a video', '\0\xe9\n', 'line 1, column 2: byte 0xE9 is not valid UTF-8'],
+    ['a video', '\0\xe9\n', 'line 1: this is not UTF-8 text'],
     ['one line of JSON', '{"a":1},', 'line 1: longer than 16,777,216 bytes'],
   ] as const)('refuses %s after 16 MiB', async ([, text, problem], { skip }) => {
     skip(IS_WINDOWS, 'Windows makes no sparse file')

@@ -70,6 +70,13 @@ describe('the bundle', () => {
     expect(loaded.filter((url) => /\.node$|zeromq|@nats-io|^node:tls$/.test(url))).toEqual([])
   })
 
+  it('has its own copy of jsonc-parser with the licence, which only reading a config file loads', () => {
+    const files = filesBelow('dist', '.js').filter(({ text }) => text.includes('function createScanner'))
+    expect(files.map(({ text }) => /^\/\*! jsonc-parser[^]*Permission is hereby granted/.test(text))).toEqual([true])
+    expect(loadedBy('dist/index.js').filter((url) => url.endsWith(files[0]!.path))).toEqual([])
+    expect(filesBelow('dist', '.js').filter(({ text }) => text.includes('from "jsonc-parser"'))).toEqual([])
+  })
+
   it('has no dynamic import in the core, which tsx would rewrite at every start', () => {
     expect(read('dist/chunks/core.js').match(/\bimport\(.*/g)).toBeNull()
   })

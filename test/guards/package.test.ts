@@ -82,6 +82,18 @@ describe('the tarball', () => {
     )
   })
 
+  it('holds only the modules that an entry point or a worker reaches, and all of them', () => {
+    const entries = Object.values(MANIFEST.exports ?? {}).flatMap((entry) => (typeof entry === 'string' ? [] : Object.values(entry)))
+    const programs = packed.filter((path) => /(worker|^dist\/dashboard\/page\/\w+)\.js$/.test(path))
+    const roots = [...entries, ...Object.values(MANIFEST.bin ?? {}), ...programs].filter((path) => path.endsWith('.js'))
+    const reached = new Set(roots.map((path) => posix.normalize(path)))
+    for (const path of reached) {
+      for (const [, to] of read(path).matchAll(/\b(?:from |import |import\()"(\.[^"]*\.js)"/g)) reached.add(posix.join(path, '..', to!))
+    }
+    const modules = packed.filter((path) => path.startsWith('dist/') && path.endsWith('.js'))
+    expect(modules.toSorted()).toEqual([...reached].toSorted())
+  })
+
   it('holds no declaration of Flow, which would bring in those of all its parts', () => {
     expect(packed).toContain('dist/services/flow/publish.d.ts')
     expect(packed).not.toContain('dist/services/flow/flow.d.ts')

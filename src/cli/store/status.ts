@@ -6,7 +6,8 @@ import { type StoreOptions, useNode } from './connection.ts'
 import { type Survey, type Surveyed, surveyUntil } from './survey.ts'
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
-import { portablePath, programName, quoted, quotedPath } from '../invocation.ts'
+import { programName } from '../invocation.ts'
+import { quoted, quotedPath } from '../../common/runtime/shell-words.ts'
 import { duration } from '../../problems/format.ts'
 import { worded } from '../../problems/find-problems.ts'
 import { wordTally } from '../../problems/wording/tallies.ts'
@@ -102,9 +103,14 @@ function commandsFor(
   config: string,
   { group, as, key, secret, insecure }: StoreOptions,
 ): CommandOf {
-  const files = { key: key && portablePath(key), secret: secret && portablePath(secret) }
-  const flags = Object.entries({ group: group === 'store' ? undefined : group, as, ...files })
-    .flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, quoted(`${value}`)]))
+  const words = {
+    group: group === 'store' ? undefined : quoted(group),
+    as,
+    key: key && quotedPath(key),
+    secret: secret && quotedPath(secret),
+  }
+  const flags = Object.entries(words)
+    .flatMap(([name, word]) => (word === undefined ? [] : [`--${name}`, `${word}`]))
     .concat(insecure === true ? ['--insecure'] : [])
   return (action, pid) =>
     [programName(), 'store member', action, quotedPath(config), pid, ...flags].join(' ')

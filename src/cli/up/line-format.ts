@@ -1,5 +1,5 @@
 /** The two formats of `rx-cluster up`: plain lines for users, JSON lines for programs. */
-import { IS_WINDOWS } from '../../common/files/windows.ts'
+import { IS_WINDOWS } from '../../common/runtime/platform.ts'
 import { contentFromJson, contentToJson, headersText } from '../../common/codec/json-envelope.ts'
 import { paintLines } from '../colors.ts'
 import { jsonText, toJson } from '../../common/codec/json-message.ts'
@@ -10,7 +10,15 @@ import { isReplyError } from '../../common/model/envelope.ts'
 import type { Envelope, OutgoingEnvelope, ReplyError } from '../../common/model/envelope.ts'
 import type { NodeEvent } from '../../common/model/node-event.ts'
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
+import { truncate } from '../../common/base/describe-value.ts'
 import { parseExactJson } from '../parse-json.ts'
+
+/** The room in a plain line for its `@pid`. */
+const ADDRESS_BYTES = 64
+/** The most bytes that JSON takes for one byte of a text, as in `\u0000`. */
+const ESCAPE_BYTES = 6
+/** The room in a JSON line for its other fields. Escaped headers take up to 48 KiB. */
+const JSON_FIELDS_BYTES = 64 * 1024
 
 /** One parsed line of input. */
 export type ParsedLine =
@@ -21,6 +29,8 @@ export type ParsedLine =
 /** Parses stdin lines, and formats stdout lines. */
 export interface LineFormat {
   parse(line: string): ParsedLine
+  /** Returns the length above which a line cannot hold a message that fits `maxMessageBytes`. */
+  lineBytesMax(maxMessageBytes: number): number
   /** @param stay whether the node keeps running after the input ends */
   ready(pid: number, endpoint: string, stay: boolean): string
   metrics(url: string): string
@@ -52,6 +62,7 @@ export const PLAIN: LineFormat = {
     }
     return { type: 'envelope', envelope: { pid: Number(pid), msg } }
   },
+  lineBytesMax: (maxMessageBytes) => maxMessageBytes + ADDRESS_BYTES,
   ready: (pid, endpoint, stay) =>
     `* node ${pid} is listening at ${endpoint}\n* each line is sent to all peers, but ` +
     `"@2 hello" goes only to node 2; ${exitKeys(stay)} exits`,
@@ -92,7 +103,8 @@ export const PLAIN: LineFormat = {
     // An invalid envelope's `error` can be any value.
     const { msg, error } = envelope
     const text = isReplyError(error) ? `error ${errorText(error)}` : messageText(msg)
-    return `! a message to node ${envelope.pid} ${outcomeText} (${why}): ${text}`
+    const shown = reason === 'too-large' ? truncate(text) : text
+    return `! a message to node ${envelope.pid} ${outcomeText} (${why}): ${shown}`
   },
   invalid: (problem) => `! ${escapeText(problem)}`,
   inputEnded: () => '* the input has ended, so this node is closing; use --stay to keep it running',
@@ -144,6 +156,7 @@ export const JSON_LINES: LineFormat = {
     // The node validates the other fields: an invalid envelope becomes a dead letter.
     return { type: 'envelope', envelope: contentFromJson(value) as unknown as OutgoingEnvelope }
   },
+  lineBytesMax: (maxMessageBytes) => ESCAPE_BYTES * maxMessageBytes + JSON_FIELDS_BYTES,
   ready: (pid, endpoint) => jsonLine({ type: 'ready', pid, endpoint }),
   metrics: (url) => jsonLine({ type: 'metrics', url }),
   envelope: (envelope) => jsonLine({ type: 'envelope', ...contentToJson(envelope) }),
@@ -162,8 +175,12 @@ export const JSON_LINES: LineFormat = {
         return jsonLine(event)
     }
   },
-  dead: ({ envelope, ...details }) =>
-    jsonLine({ type: 'dead-letter', ...details, envelope: toJson(envelope) }),
+  dead: ({ envelope, ...details }) => {
+    // Leave out the content of a message that is too large, because it can take many megabytes.
+    const { msg: _msg, error: _error, ...addressing } = envelope
+    const shown = details.reason === 'too-large' ? addressing : envelope
+    return jsonLine({ type: 'dead-letter', ...details, envelope: toJson(shown) })
+  },
   invalid: (problem, line) => jsonLine({ type: 'error', problem, line }),
   inputEnded: () => undefined,
   closing: (waiting) => jsonLine({ type: 'closing', waiting }),

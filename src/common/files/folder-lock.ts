@@ -23,7 +23,8 @@ import { once } from 'node:events'
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { existsSync } from 'node:fs'
-import { IS_WINDOWS, holdLockFile, isLockFileHeld } from './windows.ts'
+import { IS_WINDOWS } from '../runtime/platform.ts'
+import { holdLockFile, isLockFileHeld } from './windows.ts'
 
 /**
  * The name prefix of lock sockets. It begins with a dot, which the names of data files never do.

@@ -13,8 +13,8 @@ import nodeFs from 'node:fs'
 import { promisify } from 'node:util'
 import { randomUUID } from 'node:crypto'
 import { systemEnvironment } from '../runtime/system.ts'
+import { IS_WINDOWS } from '../runtime/platform.ts'
 
-export const IS_WINDOWS = process.platform === 'win32'
 /** The flags for opening a folder in order to sync it. */
 export const FOLDER_FLAGS = IS_WINDOWS ? 'r+' : 'r'
 

@@ -38,9 +38,12 @@ export function parseClusterSecret(text: string): Uint8Array | undefined {
 /** The most cluster secrets that a node may have: the old and the new one during a rotation. */
 export const SECRETS_MAX = 2
 
-/** Splits a list of secrets at white space and commas. */
+/**
+ * Splits a list of secrets at white space and commas. It also splits two secrets that have nothing
+ * between them, which `cat` writes if the first file has no final line break.
+ */
 export function splitSecrets(text: string): readonly string[] {
-  return text.split(/[\s,]+/)
+  return text.split(/[\s,]+|(?<=rxcs1_[\w-]{43})(?=rxcs1_)/)
 }
 
 /**

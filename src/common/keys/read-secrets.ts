@@ -4,6 +4,8 @@ import { isError, isUrl } from '../base/built-ins.ts'
 import { ClusterError, type ErrorCode } from '../model/cluster-error.ts'
 import { type FileHandle, open } from 'node:fs/promises'
 import { constants } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { quotedPath } from '../runtime/shell-words.ts'
 import { describeHidden, looksSecret } from '../base/secret-text.ts'
 import { parseClusterSecrets } from './cluster-secret.ts'
 import { clusterSecretProblem, secretKeyProblem } from './secret-problems.ts'
@@ -135,9 +137,10 @@ export async function readKeyFile(
       const message = `the file ${nameOf(path)} is not PEM text in UTF-8: ${advice}`
       throw new ClusterError(invalid, message)
     }
-    // Remove the invalid byte's value from the message, because it may be part of a binary secret.
-    const reason = problem.replace(/byte 0x\w+/, 'this')
-    throw new ClusterError(invalid, `cannot read a secret from the file ${nameOf(path)}: ${reason}`)
+    throw new ClusterError(
+      invalid,
+      `cannot read a secret from the file ${nameOf(path)}: ${problem}`,
+    )
   } catch (error) {
     if (error instanceof ClusterError) throw error
     throw unreadable(path, error, isPublic)
@@ -151,9 +154,11 @@ function checkMode(path: string | URL, mode: number): void {
   const permissions = (mode & 0o777).toString(8).padStart(4, '0')
   const readers = (mode & 0o004) === 0 ? 'change' : 'read'
   const name = nameOf(path)
+  const file = isUrl(path) ? fileURLToPath(path) : path
+  const command = `chmod 600 ${looksSecret(file) ? 'on it' : quotedPath(file)}`
   const message =
     `the file ${name} has mode ${permissions}, so other users can ${readers} it: ` +
-    `run chmod 600 ${name}, or in Kubernetes set the Secret's defaultMode to 0440 and give ` +
+    `run ${command}, or in Kubernetes set the Secret's defaultMode to 0440 and give ` +
     'the pod an fsGroup. If the file holds no secret, correct the path instead'
   throw new ClusterError('KEY_FILE_EXPOSED', message)
 }

@@ -22,7 +22,7 @@ import { describeValue } from '../../common/base/describe-value.ts'
 import { formatIssues } from '../../common/base/decode-issues.ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
 import { isRecord } from '../config/strict-object.ts'
-import { LINE_END } from '../../common/base/text-position.ts'
+import { LINE_END } from '../../common/base/line-end.ts'
 
 const A_TEXT: Rule = {
   expected: "the text of a recording (readFileSync(path, 'utf8'))",

@@ -1,29 +1,25 @@
 /** Reads lines of strict UTF-8. `node:readline` replaces invalid bytes, and may split at U+2028. */
-import { type DecodedText, decodeUtf8, isUtf16 } from '../../common/base/decode-utf8.ts'
-import { constants } from 'node:buffer'
+import { type DecodedText, decodeUtf8 } from '../../common/base/decode-utf8.ts'
 
 const LF = 0x0a
 const CR = 0x0d
 
-/**
- * A line without its line ending, or a problem that includes its position. Line numbers start at 1.
- */
+/** A line without its line ending, or a problem that names the line. Line numbers start at 1. */
 export type Line = DecodedText & { readonly number: number }
 
 /**
  * Yields the lines of a stream, which end with LF, CRLF or CR. Reading continues after a line that
- * is invalid or longer than `bytesMax`. It stops for UTF-16, in which no line is usable. An
- * overlong line is reported at once, because its end may be far away.
+ * is invalid or longer than `bytesMax`. An overlong line is reported at once, because its end may be
+ * far away.
  */
 export async function* readLines(
   input: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  bytesMax: number = constants.MAX_STRING_LENGTH,
+  bytesMax: number,
 ): AsyncGenerator<Line, void> {
   let parts: Uint8Array[] = []
   let size = 0
   let number = 0
   let isAfterCr = false
-  let isUnusable = false
   /** Whether the rest of a line that was reported as too long is still to come. */
   let isSkipping = false
   const add = (part: Uint8Array): void => {
@@ -38,12 +34,12 @@ export async function* readLines(
     parts = []
     size = 0
     number++
-    isUnusable = number === 1 && isUtf16(bytes)
-    if (!isTooLong) return { number, ...decodeUtf8(bytes, number) }
-    return {
-      number,
-      problem: `line ${number}: longer than ${bytesMax.toLocaleString('en-US')} bytes`,
+    if (isTooLong) {
+      const limit = bytesMax.toLocaleString('en-US')
+      return { number, problem: `line ${number}: longer than ${limit} bytes` }
     }
+    const { text, problem } = decodeUtf8(bytes)
+    return text === undefined ? { number, problem: `line ${number}: ${problem}` } : { number, text }
   }
   for await (const chunk of input) {
     let start = 0
@@ -54,7 +50,6 @@ export async function* readLines(
       start = end + 1
       if (!completesCrLf && !isSkipping) yield take()
       isSkipping = false
-      if (isUnusable) return
     }
     add(chunk.subarray(start))
     if (size <= bytesMax) continue

@@ -1,7 +1,8 @@
 /**
  * Splits a marble file into lines, and normalizes white space that editors or web pages may add.
  */
-import { LINE_END } from '../../common/base/text-position.ts'
+import { LINE_END } from '../../common/base/line-end.ts'
+import { withPlainSpaces } from '../../common/base/plain-spaces.ts'
 
 /** Caches the last file that was split, because each of its tests asks for the lines again. */
 let latest: { readonly text: string; readonly lines: readonly string[] } | undefined
@@ -14,17 +15,15 @@ export function marbleLines(text: string): readonly string[] {
       : text
           .replace(/^\uFEFF/, '')
           .split(LINE_END)
-          .map((line) => withPlainSpaces(line.trim()))
+          .map((line) => normalizedLine(line.trim()))
   latest = { text, lines }
   return lines
 }
 
 /** Replaces no-break spaces with plain spaces, except in titles, errors, comments and strings. */
-export function withPlainSpaces(line: string): string {
+export function normalizedLine(line: string): string {
   if (line.startsWith('//')) return line
   if (line.startsWith('#'))
     return line.replace(/^#\s(?:(?:in\s\w+\s)?=\s)?/, (head) => head.replace(/\s/g, ' '))
-  return line.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\p{Zs}/gu, (found) =>
-    found.length === 1 ? ' ' : found,
-  )
+  return withPlainSpaces(line)
 }

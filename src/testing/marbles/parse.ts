@@ -5,6 +5,7 @@
  * with arguments, input lines, `----`, and the expected output, which a rewrite replaces. Here both
  * parts are marble lanes.
  */
+import { NOT_UTF8 } from '../../common/base/decode-utf8.ts'
 import { isError } from '../../common/base/built-ins.ts'
 import { A_STRING, checkArgument } from '../../common/model/check-arguments.ts'
 import { DrawingError, parseDrawing } from './drawing.ts'
@@ -44,9 +45,8 @@ interface Line {
 export function parseMarbleTests(text: string, path: string): readonly LocatedMarbleTest[] {
   checkArgument('parseMarbleTests', 'text', text, A_STRING)
   checkArgument('parseMarbleTests', 'path', path, A_STRING)
-  if (text.startsWith('\uFFFD\uFFFD') && text.includes('\0')) {
-    throw new MarbleTestError(path, 1, 'this is UTF-16, not UTF-8 text; convert it to UTF-8')
-  }
+  // A byte order mark of another encoding has become U+FFFD when the caller read the file.
+  if (text.startsWith('\uFFFD')) throw new MarbleTestError(path, 1, NOT_UTF8)
   const tests = blocksOf(text).flatMap((block) => {
     const content = block.filter((line) => !line.text.startsWith('//'))
     return content.length === 0 ? [] : [parseMarbleTest(block, path)]

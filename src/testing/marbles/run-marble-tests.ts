@@ -22,9 +22,9 @@ import {
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { isRecord } from '../../node/config/strict-object.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
-import { LINE_END } from '../../common/base/text-position.ts'
+import { LINE_END } from '../../common/base/line-end.ts'
 import { escapeText } from '../../common/base/escape-text.ts'
-import { marbleLines, withPlainSpaces } from './lines.ts'
+import { marbleLines, normalizedLine } from './lines.ts'
 
 const COMMANDS: Rule = {
   expected: 'an array of marble commands',
@@ -106,7 +106,7 @@ export function compareMarbleTest(
     })
     // Join with a literal `\n`, so that a line break in an error matches whether it is escaped or
     // not.
-    const same = comparable.join('\\n') === actual.map(withPlainSpaces).join('\\n')
+    const same = comparable.join('\\n') === actual.map(normalizedLine).join('\\n')
     const difference = same
       ? {}
       : { difference: sideBySide(comparable.map(escapeText), actual.map(escapeText)) }

@@ -1,4 +1,5 @@
 /** Converts between the notation of values and values at run time. */
+import { truncate } from '../../common/base/describe-value.ts'
 import { inspect } from 'node:util'
 import { isError, isMap, isSet } from '../../common/base/built-ins.ts'
 import { marbleProblem } from './marble-test.ts'
@@ -83,7 +84,7 @@ export function valueOf(letter: string, notation: MarbleNotation): unknown {
       return parseJson(notation.json)
     case 'literal':
       throw marbleProblem(
-        `"${notation.text}" is not a value: write JSON, or "2: JSON" for an envelope`,
+        `"${truncate(notation.text)}" is not a value: write JSON, or "2: JSON" for an envelope`,
       )
   }
 }

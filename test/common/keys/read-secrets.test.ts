@@ -5,7 +5,7 @@ import { ClusterError } from '../../../src/common/model/cluster-error.ts'
 import type { SecretSources } from '../../../src/common/keys/read-secrets.ts'
 import { execFileSync } from 'node:child_process'
 import { formatKey } from '../../../src/common/keys/key-text.ts'
-import { generateClusterSecret } from '../../../src/common/keys/cluster-secret.ts'
+import { generateClusterSecret, parseClusterSecret, parseClusterSecrets } from '../../../src/common/keys/cluster-secret.ts'
 import { generateKeyPair } from '../../../src/common/keys/x25519.ts'
 import { inspect } from 'node:util'
 import { join } from 'node:path'
@@ -128,7 +128,7 @@ describe('a file with a secret', () => {
     const path = await fileWith('')
     await writeFile(path, `\uFEFF${KEY}`, 'utf16le')
     const { code, message } = await errorOf({ secretKeyFile: path })
-    expect([code, message]).toEqual(['KEY_INVALID', expect.stringContaining('UTF-16')])
+    expect([code, message]).toEqual(['KEY_INVALID', expect.stringContaining('not UTF-8 text')])
   })
 
   it('with a key of one node has no cluster secret', async () => {
@@ -198,4 +198,12 @@ describe('the secret of a node', () => {
     expect(code).toBe('KEYS_CONFLICT')
     expect(message).toContain(part)
   })
+})
+
+it('two cluster secrets are read in order if the first file had no final line break', async () => {
+  const other = generateClusterSecret()
+  const { clusterSecret = '' } = await readSecrets({ clusterSecretFile: await fileWith(`${SHARED}${other}\n`) }, {})
+  expect(parseClusterSecrets(clusterSecret)).toEqual([SHARED, other].map(parseClusterSecret))
+  const { message } = await errorOf({ clusterSecretFile: await fileWith(`${SHARED}${SHARED}`) })
+  expect(message).toContain('the same secret twice')
 })

@@ -51,16 +51,13 @@ it('CONFIG_UNREADABLE: any file over 1 MiB', async () => {
 it('CONFIG_NOT_JSON: with line and column', async () => {
   const error = await rejection(await file('{\n  "peersPid": "1,2",\n}\n'))
   expect(error.code).toBe('CONFIG_NOT_JSON')
-  expect(error.message).toMatch(
-    /is not JSON: line 3, column 1: Expected double-quoted property name$/,
-  )
-  expect(error.cause).toBeInstanceOf(SyntaxError)
+  expect(error.message).toMatch(/is not JSON: line 3, column 1: property name expected$/)
 })
 
 it('CONFIG_NOT_JSON: bytes that are not UTF-8', async () => {
   const error = await rejection(await file(Uint8Array.of(0x7b, 0xff, 0x7d)))
   expect(error).toMatchObject({ code: 'CONFIG_NOT_JSON' })
-  expect(error.message).toMatch(/not valid UTF-8/)
+  expect(error.message).toMatch(/not UTF-8 text/)
 })
 
 it('CONFIG_INVALID: every problem', async () => {

@@ -44,6 +44,13 @@ it.each<[string, number?]>([
   )
 })
 
+it('a plan may contain no-break spaces, which its strings keep', () => {
+  const line = 'seed 1; peers 3; until 900; healed 500; down 3; delay 1..5ms; drift 1,1,1; 5 cut 1>2; 6 drop next vote 1>2; 7 command 1 "x {"k": "a_b"}; 8 command 2: "c_d" [1, 2]'
+  const plan = parsePlan(line.replaceAll(/[ _]/g, '\u00A0'))
+  expect(plan).toEqual(parsePlan(line.replaceAll('_', '\u00A0')))
+  expect(plan.commands).toMatchObject([{ name: '"x', args: { k: 'a\u00A0b' } }, { name: 'c\u00A0d', args: [1, 2] }])
+})
+
 it('quotes belong to a name, unless a colon precedes them', () => {
   expect(planOf('1 command 1 "a" 5; 1 command 1: "a" 5').commands).toMatchObject([
     { name: '"a"', args: 5 },

@@ -27,11 +27,16 @@ it.each(['\r', '\r\n'])('keeps the line end %j and the spaces of strings in a re
 
 it('refuses UTF-16, and an integer that it would round', () => {
   expect(() => parseMarbleTests(`${Buffer.from(`\uFEFF${TEXT}`, 'utf16le')}`, 'a')).toThrow(
-    'UTF-16',
+    'not UTF-8 text',
   )
   expect(() => parseMarbleTests(TEXT.replace(/".*"/, '1234567890123456789'), 'a')).toThrow(
     /a:4: .*would be rounded/,
   )
+})
+
+it('quotes only the start of a value that nests too deeply', () => {
+  const text = BLANK.replace(/2: .*/, `${'['.repeat(100_000)}${']'.repeat(100_000)}`)
+  expect(() => runMarbleTests(text, 'a', COMMANDS)).toThrow(/^a:1: "\[{1,200}…" is not a value/)
 })
 
 it('draws no character that XML forbids', () => {

@@ -2,6 +2,7 @@
 import { access } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'
+import { mkdirCommand } from '../../../common/runtime/shell-words.ts'
 import { type SystemError, systemError } from '../../../common/base/system-error.ts'
 import { withoutBrackets } from './address.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
@@ -42,5 +43,5 @@ async function problemOf(code: string, address: Endpoint): Promise<string | unde
   )
   return exists
     ? `cannot create a socket in ${directory}${code === 'EACCES' ? ': permission denied' : ''}`
-    : `the directory ${directory} does not exist: create it first (mkdir -p ${directory})`
+    : `the directory ${directory} does not exist: create it first (${mkdirCommand(directory)})`
 }

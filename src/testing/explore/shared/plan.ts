@@ -2,6 +2,7 @@
  * The `Plan` type, which lists the faults and commands of one simulated run, and its one-line text
  * form.
  */
+import { withPlainSpaces } from '../../../common/base/plain-spaces.ts'
 import { escapeText, jsonLine } from '../../../common/base/escape-text.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Delay, TimedFault } from '../../simulation/faults/fault.ts'
@@ -107,8 +108,8 @@ function renderJson(value: unknown): string {
  * JSON-encoded name, because a plain name may contain quotes too. The saved plans of 0.1.0 have
  * `tell` for `command`.
  */
-const COMMAND = /^(?:command|tell) (\d+)(?: (\S+)|: ("(?:[^"\\]|\\.)*"))(?: (.+))?$/
-const TIMED = /^(\d+(?:\.\d+)?(?:e[+-]\d+)?) (.+)$/
+const COMMAND = /^(?:command|tell)\s(\d+)(?:\s(\S+)|:\s("(?:[^"\\]|\\.)*"))(?:\s(.+))?$/
+const TIMED = /^(\d+(?:\.\d+)?(?:e[+-]\d+)?)\s(.+)$/
 const DRIFT = /^drift \d+(\.\d+)?(,\d+(\.\d+)?)*$/
 const DOWN = /^(down|cut-off) \d+(,\d+)*$/
 const SETTING = /^(seed|peers|until|healed) (-?\d+(?:\.\d+)?)$/
@@ -129,9 +130,11 @@ export function parsePlan(line: string): Plan {
   const faults: TimedFault[] = []
   const commands: PlanCommand[] = []
   for (const raw of line.split(';')) {
-    const part = raw.trim()
+    const part = withPlainSpaces(raw.trim())
     const settingMatch = SETTING.exec(part)
-    const timedMatch = TIMED.exec(part)
+    // Match the original text, because `withPlainSpaces` takes a quote in a command's name for the
+    // start of a string.
+    const timedMatch = TIMED.exec(raw.trim())
     if (settingMatch !== null) settings.set(settingMatch[1] ?? '', Number(settingMatch[2]))
     else if (timedMatch !== null) {
       const [, atText, rest = ''] = timedMatch
@@ -183,7 +186,9 @@ function parseCommand(atMs: number, match: RegExpExecArray, part: string): PlanC
   const [, pid, word, nameJson = '', json] = match
   try {
     const command = { atMs, pid: Number(pid), name: word ?? (JSON.parse(nameJson) as string) }
-    return json === undefined ? command : { ...command, args: JSON.parse(json) as unknown }
+    return json === undefined
+      ? command
+      : { ...command, args: JSON.parse(withPlainSpaces(json)) as unknown }
   } catch {
     const hint = /^[[{]/.test(json ?? '')
       ? ''

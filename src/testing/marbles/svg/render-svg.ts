@@ -14,7 +14,7 @@ import { lastFrameOf, rowsOf } from './layout.ts'
 import { type FontFace, element, escapeXml, px, textAt, textWidth, wrap } from './text.ts'
 import { nodeClass, styleFor } from './theme.ts'
 import { AXIS_HEIGHT, type LaneGeometry, renderAxis, renderGrid, timeScale } from './time.ts'
-import { LINE_END } from '../../../common/base/text-position.ts'
+import { LINE_END } from '../../../common/base/line-end.ts'
 
 const MARGIN = 24
 const WIDTH_MIN = 720
