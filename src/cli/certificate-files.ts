@@ -127,14 +127,19 @@ export function certificateDirectory(tls: TlsConfig | undefined): string | undef
  * list.
  */
 export async function recordPids(directory: string, pids: Iterable<Pid> = []): Promise<Pid[]> {
-  const file = join(directory, ISSUED_FILE)
-  const { text, problem } = decodeUtf8(existsSync(file) ? await readFile(file) : new Uint8Array())
-  if (text === undefined) throw new CommandError(`cannot read ${file}: ${problem}`)
-  const listed = text.match(/\d+/g) ?? []
+  const listed = await listedPids(directory)
   const found = (await readdir(directory)).flatMap((name) => /^node-(\d+)\./.exec(name)?.[1] ?? [])
   const all = [...new Set([...listed, ...found, ...pids].map(Number))].sort((a, b) => a - b)
-  await replaceFile(file, `${all.join('\n')}\n`)
+  await replaceFile(join(directory, ISSUED_FILE), `${all.join('\n')}\n`)
   return all
+}
+
+async function listedPids(directory: string): Promise<readonly string[]> {
+  const file = join(directory, ISSUED_FILE)
+  if (!existsSync(file)) return []
+  const { text, problem } = decodeUtf8(await readFile(file))
+  if (text === undefined) throw new CommandError(`cannot read ${file}: ${problem}`)
+  return text.match(/\d+/g) ?? []
 }
 
 /**
@@ -168,6 +173,8 @@ export async function createCertificates(
         'remove it, or use a different directory',
     )
   }
+  // Read the list of issued pids first, so that an unreadable one fails before any file is written.
+  await listedPids(directory)
   await createKeyDirectory(directory)
   try {
     for (const order of orders) await createCertificate(order)

@@ -8,6 +8,7 @@ import { writeOutput } from './write-files.ts'
 import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import { PID_MAX } from '../common/model/pid.ts'
+import { constants } from 'node:buffer'
 import { access } from 'node:fs/promises'
 import { createNode } from '../node/create-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
@@ -214,8 +215,8 @@ async function sendLines(
       stop()
     })
   }
-  const { maxMessageBytes } = (servicesOf(node) as NodeServices).limits
-  const lineBytesMax = format.lineBytesMax(maxMessageBytes)
+  const { limits } = servicesOf(node) as NodeServices
+  const lineBytesMax = Math.min(format.lineBytesMax(limits), constants.MAX_STRING_LENGTH)
   let refused = 0
   try {
     for await (const { number, text, problem } of readLines(process.stdin, lineBytesMax)) {

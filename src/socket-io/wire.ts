@@ -239,7 +239,7 @@ export class Wire {
     if (type === base.MessageType.ADAPTER_CLOSE) return servers.remove(nsp, uid, false)
     const isHeartbeat = type === base.MessageType.HEARTBEAT
     if (uid !== EMITTER_UID) servers.heard(nsp, uid, pid)
-    if (isHeartbeat) this.#onRoster(pid, JSON.parse(json) as Roster)
+    if (isHeartbeat) this.#onRoster(pid, (JSON.parse(json) as Roster | null) ?? {})
     else this.#host.onMessage(pid, packed)
   }
 

@@ -52,7 +52,7 @@ describe('readLines', () => {
   it('yields no line of UTF-16', async () => {
     const bytes = Buffer.from('\uFEFFa\nb\n', 'utf16le')
     for (const input of [bytes, bytes.subarray(2)]) {
-      expect(await linesOf([input])).toEqual([1, 2, 3].map((line) => `line ${line}: this is not UTF-8 text; convert it to UTF-8`))
+      expect(await linesOf([input])).toEqual([1, 2, 3].map((line) => expect.stringMatching(`^line ${line}: .*not UTF-8 text`)))
     }
   })
 })

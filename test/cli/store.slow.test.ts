@@ -240,7 +240,7 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     const { status, stderr } = spawnSync('sh', ['-c', script, process.execPath, MAIN, config])
     expect([status, `${stderr}`]).toEqual([
       2,
-      expect.stringContaining('argument 5, line 1, column 4'),
+      expect.stringContaining('argument 5 is not UTF-8 text'),
     ])
   })
 

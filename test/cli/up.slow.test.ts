@@ -344,7 +344,7 @@ describe('discovery', () => {
 })
 
 describe('a line that is too long', () => {
-  beforeEach(() => writeFile(config, JSON.stringify({ ...ipcConfig(nodes.path, 2), maxMessageBytes: 100_000 })))
+  beforeEach(() => writeFile(config, JSON.stringify({ ...ipcConfig(nodes.path, 2), maxMessageBytes: 100_000, maxMessageValues: 1_000 })))
 
   it.each([
     ['plain', [], 'hello'],

@@ -1,6 +1,6 @@
 /** Config files, plans and marble files of 0.1.0 use some other words, and still open. */
 import { expect, it } from 'vitest'
-import { createNode, memoryTransport } from '../../src/index.ts'
+import { DEFAULT_LIMITS, createNode, memoryTransport } from '../../src/index.ts'
 import { clusterCommand, parsePlan, runMarbleTests } from '../../src/testing.ts'
 import { fixture } from './fixtures.ts'
 
@@ -10,7 +10,13 @@ it.each(['e7af05f', '9a43740'])('createNode opens the config file of %s', async 
   expect(node.recording()?.limits).toMatchObject({ recordEvents: 99, peerTimeoutMs: 7000 })
 })
 
-it('createNode refuses a config with both names of a limit', async () => {
+it('the former name of a limit overrides the default under its current name', async () => {
+  const config = { ...DEFAULT_LIMITS, peers: [{ pid: 1, endpoint: 'inproc://default' }], record: 99, peerGoneMs: 7000 }
+  await using node = await createNode(config, 1, { transport: memoryTransport({ microtask: queueMicrotask }) })
+  expect(node.recording()?.limits).toMatchObject({ recordEvents: 99, peerTimeoutMs: 7000 })
+})
+
+it('createNode refuses a config that sets a limit under both names', async () => {
   const config = { peers: [{ pid: 1, endpoint: 'inproc://both' }], record: 1, recordEvents: 2 }
   await expect(createNode(config, 1)).rejects.toThrow('record: unknown ')
 })

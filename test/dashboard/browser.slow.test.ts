@@ -169,14 +169,12 @@ describe.skipIf(executablePath === '')(`the dashboard${SKIP_NOTE}`, () => {
     const tallies = [
       { type: 'heard', name: 'events', total: 7 },
       { type: 'missed', name: 'events', total: 2 },
-      { type: 'heard', name: 'on-old-nodes', total: 1 },
       { type: 'heard', name: 'calm', total: 1 },
       { type: 'missed', name: 'calm', total: 0 },
     ]
     const deadCounts = ['peer-timeout', 'queue-full'].map((reason) => ({ reason, count: 1 }))
     const status = { links: [], replicas: [], deadCounts, tallies }
-    const newer = { ...status, tallies: [...tallies, { type: 'missed', name: 'on-old-nodes', total: 0 }] }
-    const nodes = [{ pid: 7200, status }, { pid: 7201, status: newer }]
+    const nodes = [{ pid: 7200, status }, { pid: 7201, status }]
     const lists = { services: [], problems: [], pastProblems: [], deadLetters: [], history: [] }
     const body = `event: cluster\ndata: ${JSON.stringify({ nodes, ...lists, chosenHistory: [] })}\n\n`
     await using other = await browser.newPage()
@@ -184,7 +182,6 @@ describe.skipIf(executablePath === '')(`the dashboard${SKIP_NOTE}`, () => {
     await other.goto(url)
     const topics = await other.locator('.overview').getByRole('region', { name: 'Topics' }).innerText()
     expect(topics).toMatch(/events\s+–\s+nodes 7200–7201\s+0\s+14\s+4\s+0/)
-    expect(topics).toMatch(/on-old-nodes\s+–\s+nodes 7200–7201\s+0\s+2\s+–\s+0/)
     expect(topics).toMatch(/calm\s+–\s+nodes 7200–7201\s+0\s+2\s+0\s+0/)
     expect(topics).toContain('omits losses without a count')
     const letters = await other.getByRole('region', { name: 'Dead letters' }).innerText()

@@ -8,6 +8,7 @@ import { BROADCAST } from '../../common/model/pid.ts'
 import type { DeadLetter } from '../../common/model/dead-letter.ts'
 import { isReplyError } from '../../common/model/envelope.ts'
 import type { Envelope, OutgoingEnvelope, ReplyError } from '../../common/model/envelope.ts'
+import type { Limits } from '../../common/model/limits.ts'
 import type { NodeEvent } from '../../common/model/node-event.ts'
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { truncate } from '../../common/base/describe-value.ts'
@@ -17,6 +18,8 @@ import { parseExactJson } from '../parse-json.ts'
 const ADDRESS_BYTES = 64
 /** The most bytes that JSON takes for one byte of a text, as in `\u0000`. */
 const ESCAPE_BYTES = 6
+/** The room for the syntax of one value in JSON, as in `{"$undefined": true}, `. */
+const VALUE_BYTES = 32
 /** The room in a JSON line for its other fields. Escaped headers take up to 48 KiB. */
 const JSON_FIELDS_BYTES = 64 * 1024
 
@@ -29,8 +32,8 @@ export type ParsedLine =
 /** Parses stdin lines, and formats stdout lines. */
 export interface LineFormat {
   parse(line: string): ParsedLine
-  /** Returns the length above which a line cannot hold a message that fits `maxMessageBytes`. */
-  lineBytesMax(maxMessageBytes: number): number
+  /** Returns the length above which a line cannot hold a message that fits the limits. */
+  lineBytesMax(limits: Limits): number
   /** @param stay whether the node keeps running after the input ends */
   ready(pid: number, endpoint: string, stay: boolean): string
   metrics(url: string): string
@@ -62,7 +65,7 @@ export const PLAIN: LineFormat = {
     }
     return { type: 'envelope', envelope: { pid: Number(pid), msg } }
   },
-  lineBytesMax: (maxMessageBytes) => maxMessageBytes + ADDRESS_BYTES,
+  lineBytesMax: ({ maxMessageBytes }) => maxMessageBytes + ADDRESS_BYTES,
   ready: (pid, endpoint, stay) =>
     `* node ${pid} is listening at ${endpoint}\n* each line is sent to all peers, but ` +
     `"@2 hello" goes only to node 2; ${exitKeys(stay)} exits`,
@@ -156,7 +159,8 @@ export const JSON_LINES: LineFormat = {
     // The node validates the other fields: an invalid envelope becomes a dead letter.
     return { type: 'envelope', envelope: contentFromJson(value) as unknown as OutgoingEnvelope }
   },
-  lineBytesMax: (maxMessageBytes) => ESCAPE_BYTES * maxMessageBytes + JSON_FIELDS_BYTES,
+  lineBytesMax: ({ maxMessageBytes, maxMessageValues }) =>
+    ESCAPE_BYTES * maxMessageBytes + VALUE_BYTES * maxMessageValues + JSON_FIELDS_BYTES,
   ready: (pid, endpoint) => jsonLine({ type: 'ready', pid, endpoint }),
   metrics: (url) => jsonLine({ type: 'metrics', url }),
   envelope: (envelope) => jsonLine({ type: 'envelope', ...contentToJson(envelope) }),

@@ -7,6 +7,7 @@ export type DecodedText =
 
 /** The reason to report for input in another encoding. */
 export const NOT_UTF8 = 'this is not UTF-8 text; convert it to UTF-8'
+const HAS_ZERO = 'this has a zero byte, so it is not UTF-8 text; if it is UTF-16, convert it'
 
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
@@ -15,9 +16,9 @@ const decoder = new TextDecoder('utf-8', { fatal: true })
  * because no text has one, and UTF-16 would otherwise pass as UTF-8 with zeros between its letters.
  */
 export function decodeUtf8(bytes: Uint8Array): DecodedText {
-  if (bytes.includes(0)) return { problem: NOT_UTF8 }
   try {
-    return { text: decoder.decode(bytes) }
+    const text = decoder.decode(bytes)
+    return text.includes('\0') ? { problem: HAS_ZERO } : { text }
   } catch (error) {
     if ((error as { code?: string }).code !== 'ERR_ENCODING_INVALID_ENCODED_DATA') throw error
     return { problem: NOT_UTF8 }

@@ -3,8 +3,8 @@
  */
 
 /**
- * The start of the refusal's text. Do not change it: nodes of every release match these words, so
- * they are part of the wire protocol.
+ * The start of the refusal's text. Do not change it: other nodes match these words, so they are
+ * part of the wire protocol.
  */
 const NEWER = 'a newer process'
 

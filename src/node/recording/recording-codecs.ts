@@ -12,8 +12,8 @@ import { problemOfHeaders } from '../../common/codec/bytes/headers.ts'
 export const RECORDING_FORMAT = 'rx-cluster recording'
 /**
  * The latest version of the file format. Earlier versions are migrated when read. Increase it only
- * if an older reader would misread a file. A new field needs no increase, because older readers
- * reject lines with unknown fields.
+ * if an older reader would misread a file. Write a new field or version only once the previous
+ * release accepts it, because a reader rejects what it does not know.
  */
 export const RECORDING_VERSION = 3
 /**

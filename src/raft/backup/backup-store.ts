@@ -6,7 +6,7 @@ import type { Page, ReadMode } from '../store/client/shared/store-access.ts'
 import type { Store, StoreReadOptions } from '../store/client/store.ts'
 import type { BackupSummary } from './backup-format.ts'
 import { COUNT_KEY } from '../store/state/store-record.ts'
-import { decodeValue } from '../store/state/stored-value.ts'
+import { type StoredValue, decodeValue } from '../store/state/stored-value.ts'
 import { A_BOOLEAN, oneOf } from '../../common/model/check-arguments.ts'
 import { writeBackup } from './backup-file.ts'
 
@@ -60,7 +60,7 @@ export async function backupStore<Value, Input>(
 async function* pagesOf(link: StoreLink, mode: ReadMode = 'linearizable'): AsyncGenerator<Page> {
   const [count] = (await link.answer(link.access.read({ type: 'get', key: COUNT_KEY }, mode)))
     .records
-  const total = count?.value === undefined ? undefined : (decodeValue(count.value) as number)
+  const total = decodeValue(count?.value as StoredValue) as number
   let keys = 0
   let page = await link.list('', Infinity, mode)
   if (mode === 'local' && page.revision === 0) {

@@ -26,7 +26,7 @@ export interface BackupProgress {
   readonly phase: 'saving' | 'verifying' | 'restoring'
   readonly keys: number
   /** The total number of keys. During a backup this is an estimate. */
-  readonly total: number | undefined
+  readonly total: number
 }
 
 /** The options that `backupStore` and `restoreStore` share. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { JobQueue, type Place } from '../../../src/services/flow/presence/job-queue.ts'
+import { JobQueue, PLACES, type Place } from '../../../src/services/flow/presence/job-queue.ts'
 
 /** Returns the ids of the places that go on running. */
 function survivors(...places: Place[]): string[] {
@@ -31,4 +31,8 @@ it('never changes a time that a rival may have read, and drops it with that riva
   expect([own.ranMs, queue.withTimes(own, 20)]).toEqual([{ b: 10 }, own])
   queue.apply({ type: 'changes', changes: [{ ...entry, type: 'leave' }] } as never)
   expect(queue.withTimes(own, 30).ranMs).toEqual({})
+})
+
+it('accepts a place without times, as a recording of 0.4.0 has it', () => {
+  expect(PLACES.value({ ticket: 1, id: 'a', isRunning: true })).toBe(true)
 })

@@ -149,7 +149,7 @@ it('a view reports values that do not match, and goes on without them', async ()
 it('options that would change a write are honoured or refused', async () => {
   const loose = client as unknown as Record<string, (...args: unknown[]) => unknown>
   const calls: [string, ...unknown[]][] = [
-    ...[{ ifRevision: 7 }, { revision: 7 }, { ttl: 5 }, { ttlMs: 0 }, { ttlMs: 5, lease: 1 }, { leas: 1 }, { lease: {} }, 500].map(
+    ...[{ ifRevision: 7 }, { revision: 7 }, { ttl: 5 }, { ttlMs: 0 }, { ttlMs: 5, lease: 1 }, { leas: 1 }, { lease: {} }, Object.create({ ttl: 5 }), 500].map(
       (one): [string, ...unknown[]] => ['put', 'a', 1, one],
     ),
     ['delete', 'a', { ifRevision: 7 }],
@@ -169,6 +169,7 @@ it('options that would change a write are honoured or refused', async () => {
     expect(() => loose[call]!(...args), JSON.stringify(args)).toThrow(`${call}: `)
   }
   expect(() => loose['transact']!({ then: [{ type: 'put', key: 'a', value: 1 }] })).toThrow('type: unknown option')
+  expect(() => loose['transact']!({ then: [{ put: 'a', valeu: 'private' }] })).toThrow(/valeu: unknown option \(did you mean value\?\)$/)
   const unknown = [{ id: 1 }, { timeToLive: 5 }, { tllMs: 5 }, { lifetimeMs: 5 }, { lock: {} }, { fence: 7 }, { token: 7 }]
   for (const options of unknown) {
     const refusal = `${Object.keys(options)[0]}: unknown option`

@@ -14,8 +14,8 @@ const LOCK_VALUES = 32
 
 /**
  * Tracks which node owns each lock's lease, from the pid that clients add to `lock` and `renew`
- * commands. The pid is kept out of the replicated state, on which members of every release must
- * agree. After a snapshot is loaded, the next renewal supplies it again.
+ * commands. The pid is kept out of the replicated state, on which all members must agree.
+ * After a snapshot is loaded, the next renewal supplies it again.
  */
 export class LockTable {
   readonly ages = new LockAges()

@@ -1,7 +1,6 @@
 /** The queue of nodes that want to run one job, based on Lamport's bakery algorithm. */
 import { type PresenceDefinition, definePresence } from '../definitions.ts'
 import type { TypeGuard } from '../../../common/ports/schema.ts'
-import { isObject } from '../../../common/base/fields.ts'
 import type { PresenceUpdate } from '../presence.ts'
 import { JOBS_PRESENCE } from './presences.ts'
 
@@ -17,22 +16,17 @@ export interface Place {
   /**
    * Maps the id of each other subscriber that is also running the job to how long this one had been
    * running when it first saw that rival. Durations need no shared clock, and both sides compare
-   * the same two numbers.
+   * the same two numbers. A recording of 0.4.0 lacks this field.
    */
-  readonly ranMs: Readonly<Record<string, number>>
+  readonly ranMs?: Readonly<Record<string, number>>
 }
 
 /** The presence that holds the queue of every job. The key is the job's name. */
 export const PLACES: PresenceDefinition<TypeGuard<Place>> = definePresence({
   name: JOBS_PRESENCE,
   value: (value: unknown): value is Place => {
-    const { ticket, id, isRunning, ranMs } = Object(value) as Partial<Place>
-    return (
-      isObject(ranMs) &&
-      Number.isSafeInteger(ticket) &&
-      typeof id === 'string' &&
-      typeof isRunning === 'boolean'
-    )
+    const { ticket, id, isRunning } = Object(value) as Partial<Place>
+    return Number.isSafeInteger(ticket) && typeof id === 'string' && typeof isRunning === 'boolean'
   },
 })
 
@@ -63,7 +57,7 @@ export class JobQueue {
    */
   withTimes(own: Place, ranMs: number): Place {
     const ids = this.#rivalsOf(own).map(({ id }) => id)
-    const known = own.ranMs
+    const known = own.ranMs ?? {}
     if (ids.length === Object.keys(known).length && ids.every((id) => id in known)) return own
     return { ...own, ranMs: Object.fromEntries(ids.map((id) => [id, known[id] ?? ranMs])) }
   }
@@ -81,7 +75,7 @@ export class JobQueue {
       return others.every((other) => !other.isRunning && isBefore(own, other))
     }
     return this.#rivalsOf(own).every((rival) => {
-      const [ownMs, rivalMs] = [own.ranMs[rival.id], rival.ranMs[own.id]]
+      const [ownMs, rivalMs] = [own.ranMs?.[rival.id], rival.ranMs?.[own.id]]
       if (ownMs === undefined || rivalMs === undefined) return true
       return ownMs === rivalMs ? isBefore(own, rival) : ownMs > rivalMs
     })

@@ -18,7 +18,7 @@ import type {
 import type { ClientSetup } from '../client-options.ts'
 import { DEPTH_MAX } from '../../../../common/codec/limits.ts'
 import { INTERNAL } from '../../state/store-record.ts'
-import { unknownKeys } from '../../../../common/base/unknown-keys.ts'
+import { closestName } from '../../../../common/base/closest-name.ts'
 import { decodeValue } from '../../state/stored-value.ts'
 import { isObject } from '../../../../common/base/fields.ts'
 import { messageOf } from '../../../../common/base/thrown-text.ts'
@@ -146,14 +146,17 @@ export function checkWriteOptions(
   known: readonly string[],
 ): void {
   checkArgument(call, what, options, AN_OBJECT)
-  const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
-  const adviceFor = (name: string): string => {
-    const advice = mistakes.find(([pattern]) => pattern.test(name))?.[1]
-    return advice === undefined ? '' : ` (${advice})`
+  const fields = options as Readonly<Record<string, unknown>>
+  for (const name in fields) {
+    if (known.includes(name) || fields[name] === undefined) continue
+    const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
+    const closest = closestName(name, known)
+    const advice =
+      mistakes.find(([pattern]) => pattern.test(name))?.[1] ??
+      (closest && `did you mean ${closest}?`)
+    // Do not quote the option's value, because it may be the data that the caller wants to store.
+    throw invalidArgument(call, [`${name}: unknown option${advice ? ` (${advice})` : ''}`])
   }
-  const unknown = unknownKeys(options as object, known, 'option', adviceFor)
-  const issues = unknown.map(({ key, problem }) => `${key}: ${problem}`)
-  if (issues.length > 0) throw invalidArgument(call, issues)
 }
 
 /**

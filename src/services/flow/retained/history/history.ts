@@ -36,7 +36,7 @@ export type Cause = 'added' | 'expired' | 'evicted'
  *
  * - `unconfirmed`: a reachable keeper may lack the tombstone, so it is as valuable as a message.
  * - `spare`: only a lost keeper may lack it, or it was fetched from a keeper that stores it until
- *   the others have it. It is dropped only when the history is full.
+ *   the others have it. A full history drops it after the `confirmed` ones.
  * - `confirmed`: no keeper still has the messages that it removes.
  */
 type Need = 'unconfirmed' | 'spare' | 'confirmed'
