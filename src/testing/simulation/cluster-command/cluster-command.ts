@@ -47,17 +47,14 @@ export function clusterCommand(
   // oxlint-disable-next-line typescript/no-explicit-any
   protocols: Readonly<Record<string, Protocol<any>>> = {},
 ): MarbleRunner {
-  return {
-    name: 'cluster',
-    usage: USAGE,
-    run: (test) => runClusterTest(withCurrentWords(test), protocols),
-  }
+  return { name: 'cluster', usage: USAGE, run: (test) => runClusterTest(test, protocols) }
 }
 
 function runClusterTest(
-  test: MarbleTest,
+  written: MarbleTest,
   protocols: Readonly<Record<string, Protocol<unknown>>>,
 ): MarblePart {
+  const test = withCurrentWords(written)
   const call = parseClusterCall(test.call, Object.keys(protocols))
   const { seed, pids, tickMs, connected, limits } = call
   const recorder = new LaneRecorder(call)
@@ -95,7 +92,8 @@ function runClusterTest(
     for (const action of actionsOf(test, pids, { world, recorder })) {
       world.schedule(fromMs + action.frame * tickMs, action.work)
     }
-    world.onRunaway = () => recorder.failEarly(test, fromMs, frames, world.nowMs)
+    // Pass the original test, because `REWRITTEN` knows it by its identity.
+    world.onRunaway = () => recorder.failEarly(written, fromMs, frames, world.nowMs)
     world.run(frames * tickMs)
     subscription.unsubscribe()
     world.network.tap = undefined
