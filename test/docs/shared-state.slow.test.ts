@@ -82,8 +82,11 @@ type Stock = { store: Store; add(item: string, amount: number, requestId: string
 function shopOf(world: AsyncWorld, stocks: Map<number, Stock>) {
   const at = <T>(pid: number, call: (stock: Stock) => T) => world.as(pid, () => call(stocks.get(pid)!))
   const read = (key: string) => at(5, async ({ store }) => (await firstValueFrom(store.get(key)))?.value)
-  const once = (pid: number, key: string, requestId: string | undefined, change = (count = 0): unknown => count + 1): Promise<void> =>
-    at(pid, ({ store }) => firstValueFrom(updateOnce(store, { key, schema: z.number(), requestId }, change).pipe(timeout(5_000))))
+  const once = (pid: number, key: string, requestId: string | undefined, change = (count = 0): unknown => count + 1) =>
+    at(pid, async ({ store }) => {
+      const order = { key, schema: z.number(), requestId: requestId as string }
+      await firstValueFrom(updateOnce(store, order, change as (count?: number) => number).pipe(timeout(5_000)))
+    })
   return { world, at, read, once }
 }
 
@@ -217,7 +220,8 @@ describe('updateOnce', { tags: 'simulation' }, () => {
     withShop(async ({ at, once }) => {
       await at(4, ({ store }) => firstValueFrom(store.put('text', 'nine')))
       await expect(once(4, 'a', undefined)).rejects.toThrow('requestId: expected a non-empty string')
-      await expect(once(4, 'a', 'order', async () => 1)).rejects.toThrow('expected number')
+      await expect(once(4, 'a', 'order', async () => 1)).rejects.toThrow('expected a synchronous function')
+      await expect(once(4, 'a', 'order', () => 'one')).rejects.toThrow('expected number')
       await expect(once(4, 'text', 'order', () => 1)).rejects.toThrow('expected number')
       expect(await at(4, ({ store }) => firstValueFrom(store.list('')))).toMatchObject([{ value: 'nine' }])
     }))

@@ -158,7 +158,7 @@ function useStore(
   const operate = (input: StoreInput): Observable<Output> => {
     const id = `${process}.${count++}`
     const answer = defer<Observable<StoreOutput>>(() =>
-      input.type === 'get' ? store.get(input.key) : store.transact(input),
+      input.type === 'get' ? store.get(input.key) : store.transact({ if: input.if, then: input.then, else: input.else }),
     ).pipe(
       map((output): Output => {
         if (input.type === 'get') seen.set(input.key, revisionOf(output))

@@ -10,7 +10,7 @@ function survivors(...places: Place[]): string[] {
   } as never)
   return places.filter((place) => queue.mayRun(place)).map(({ id }) => id)
 }
-const running = (id: string, ticket: number, ranMs: Place['ranMs']): Place => ({
+const running = (id: string, ticket: number, ranMs: Record<string, number>): Place => ({
   id,
   ticket,
   isRunning: true,

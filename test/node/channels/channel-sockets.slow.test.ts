@@ -17,7 +17,6 @@ import { connectStore, fileStorage, openStore } from '../../../src/raft.ts'
 import { zmqTransport } from '../../../src/node/transports/zmq/zmq-transport.ts'
 import { collect } from '../collect.ts'
 import { until } from '../real.ts'
-import { withoutChannels } from '../without-channels.ts'
 
 const cleanUps: (() => unknown)[] = []
 afterEach(async () => {
@@ -25,13 +24,13 @@ afterEach(async () => {
 })
 
 /** Four nodes with keys, each with a transport of its own, as four processes have. */
-async function cluster(settings = {}, old: number[] = []) {
+async function cluster(settings = {}) {
   const opened = await Promise.all(
     [1, 2, 3, 4].map(async (pid) => {
       const pair = generateKeyPair()
       const publicKey = formatKey(pair.publicKey)
       const peers = [{ pid, endpoint: 'tcp://127.0.0.1:9', bind: 'tcp://127.0.0.1:0', publicKey }]
-      const transport = old.includes(pid) ? withoutChannels(zmqTransport()) : zmqTransport()
+      const transport = zmqTransport()
       const options = { transport, secretKey: formatKey(pair.secretKey), closeTimeoutMs: 200 }
       const node = await createNode({ cluster: 'größe', peers, ...settings }, pid, options)
       cleanUps.push(() => node.close())
@@ -64,20 +63,17 @@ async function expectWorking(stores: ReturnType<typeof storeOf>[]) {
 }
 
 describe('a store beside an application', () => {
-  it.each([[[]], [[2]], [[4]]])(
-    'shows a catch-all handler nothing; without channels: %j',
-    async (old) => {
-      const nodes = await cluster({}, old)
-      const seen = nodes.map((node) => collect(node.inbox))
-      for (const node of nodes) node.inbox.pipe(replyWith(node, ({ msg }) => msg)).subscribe()
-      const early = nodes.slice(1).map((node) => storeOf(node))
-      await first(nodes[1].ready())
-      await expectWorking([...early, storeOf(nodes[0])])
-      // As a replica without channels sends them, some time later.
-      await first(nodes[0].deliver({ pid: 2, msg: { raft: 'neighbours', note: { type: 'check' } } }))
-      expect(seen.flat()).toEqual([])
-    },
-  )
+  it('shows a catch-all handler nothing', async () => {
+    const nodes = await cluster()
+    const seen = nodes.map((node) => collect(node.inbox))
+    for (const node of nodes) node.inbox.pipe(replyWith(node, ({ msg }) => msg)).subscribe()
+    const early = nodes.slice(1).map((node) => storeOf(node))
+    await first(nodes[1].ready())
+    await expectWorking([...early, storeOf(nodes[0])])
+    // As a replica on a hand-made mailbox sends them, some time later.
+    await first(nodes[0].deliver({ pid: 2, msg: { raft: 'neighbours', note: { type: 'check' } } }))
+    expect(seen.flat()).toEqual([])
+  })
 
   it('leaves early envelopes to a worker that pauses the node while it writes', async () => {
     const nodes = await cluster()

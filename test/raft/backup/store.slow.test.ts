@@ -60,7 +60,7 @@ it('refuses a bad file with the cause, and accepts one that an editor has saved'
     [good.replace(/.*\n/, ''), 'line 1: expected the header'],
     ['{"peers":[]}', 'expected the header'],
     [gzipSync(good), 'compressed'],
-    [Buffer.from(unversioned(1, 'é'), 'latin1'), 'line 2, column 23'],
+    [Buffer.from(unversioned(1, 'é'), 'latin1'), 'line 2: this is not UTF-8 text'],
     [unversioned(2).replace(/.*\n$/, ''), 'truncated'],
     [unversioned(2).replace('value', 'Value'), '"value" is missing'],
     [unversioned(2).replace('k/1', '\\u0000lock/a'), 'line 3: key'],
@@ -170,17 +170,12 @@ it('saves one revision under writes and small messages, and keeps it if the next
   expect(readdirSync(path()).sort()).toEqual(['a', 'file', 'file.1000.kept', 'link'])
 })
 
-it('sends only transactions to a group at version 1, and warns', async () => {
+it('refuses a group at version 1 with advice, and writes nothing', async () => {
   const { store, path } = await localGroup()
   const target = store('a')
   const access = StoreClient.accessOf(target as never)
   vi.spyOn(access, 'version', 'get').mockReturnValue(1)
-  const [warn, upkeep] = [vi.spyOn(access, 'warn').mockReturnValue(), vi.spyOn(access, 'upkeep')]
   writeFileSync(path('file'), unversioned(101))
-  expect(await restoreStore(target, path('file'))).toEqual({ keys: 101, revision: 101 })
-  expect(upkeep.mock.calls).toMatchObject([
-    [{ type: 'transact' }],
-    [{ then: [{ key: 'k/100', value: 1 }] }],
-  ])
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('not atomic'))
+  await expect(restoreStore(target, path('file'))).rejects.toMatchObject(failure('RESTORE_FAILED', 'run all its members'))
+  expect(await first(target.list(''))).toEqual([])
 })

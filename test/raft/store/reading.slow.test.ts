@@ -93,11 +93,11 @@ describe('a client', () => {
 
   it('can ask for changes without `prefix` and `last`, which the next release drops', () => {
     withGroup({}, (group) => {
-      fill(group, 3)
+      fill(group, 100)
       const channel = groupChannel(group.world.node(5), 'store', 's')
-      const value = { type: 'changes', prefixes: ['k/1'], first: 1, wait: false, client: [65_536, undefined, 65_536, 1_000] } as const
+      const value = { type: 'changes', prefixes: ['k/99'], first: 1, wait: false, client: [65_536, undefined, 65_536, 1_000] } as const
       const { msg } = group.call(5, () => request(channel, 1, storeRequests('s'), value))
-      expect(unpackRecords(unpackReply(msg.packed!).changes![0])).toMatchObject([{ key: 'k/1' }])
+      expect(unpackRecords(unpackReply(msg.packed!).changes![0])).toMatchObject([{ key: 'k/99' }])
     })
   })
 
