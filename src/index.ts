@@ -87,6 +87,7 @@ export type {
   Decoder,
   InputOf,
   OutputOf,
+  Schema,
   StandardIssue,
   StandardResult,
   StandardSchema,
