@@ -53,8 +53,6 @@ export const FULL_ONLY = [
   'raft/store/sale',
   'raft/store/slow-links',
   'scenarios/recovery-costs',
-  'services/flow/catch-up/partition',
-  'services/flow/catch-up/peer-rejoin',
   'services/flow/explore',
   'services/flow/stalls',
   'services/flow/streams/calling/choosing-providers',

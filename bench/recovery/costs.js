@@ -10,7 +10,7 @@ const cpuUsage = process.cpuUsage.bind(process)
 
 /** Long enough for the peers to give a node up. */
 const FAULT_MS = 15_000
-/** Outlasts the links' backoff and a catch-up. */
+/** Outlasts the links' backoff and a fetch of retained values. */
 const RECOVERY_MS = 10_000
 
 /** @typedef {import('../../src/testing.ts').AsyncWorld} World */

@@ -1,12 +1,11 @@
 /** Rules of stalls and returns that look arbitrary in the source. Each test shows what one of them prevents. */
-import { defer, interval, map, repeat, take } from 'rxjs'
+import { interval, map, take } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import type { World } from '../../../src/testing.ts'
 import { collectWarnings } from '../../habits/kit.ts'
-import { AnyNews, News, type On, Work, cluster, upTo } from './cluster.ts'
+import { News, cluster, upTo } from './cluster.ts'
 
-const Notes = rx.defineTopic({ name: 'notes', value: AnyNews.value, retain: 1 })
 const limits = { maxStallMs: 60_000 }
 /** Long enough to count as a stall, and too short for a loss. */
 const SHORT_STALL_MS = 4_000
@@ -15,12 +14,6 @@ function stall(world: World, pid: number, ms: number) {
   world.pause(pid)
   world.run(ms)
   world.resume(pid)
-}
-
-function followNotes(on: On, world: World, pid: number) {
-  const notes = world.as(pid, (node) => rx.retainedMap(node, Notes))
-  on(pid, () => notes)
-  return notes
 }
 
 /** Node 1 publishes 40 numbers in 20 s. Returns those that node 2 hears. No node is ever left alone. */
@@ -39,27 +32,6 @@ function heardThrough(faults: (world: World) => void) {
   )
   return heard
 }
-
-describe('StallClock.isWithinCatchUp', () => {
-  it('a node that woke 8 s ago may have written since, so its peer fetches before it serves that node', () =>
-    cluster(
-      (on, world) => {
-        followNotes(on, world, 1)
-        const notes = followNotes(on, world, 2)
-        on(1, (node) => node.deadLetters)
-        on(2, (node) => rx.handle(node, Work, () => notes.values.size, { offer: true }), 1_000)
-        world.partition([1], [2])
-        stall(world, 1, SHORT_STALL_MS)
-        // A `LostProcess` counts only the writes after the loss, which is yet to come.
-        world.as(1, (node) => upTo(10).forEach((at) => rx.publishOne(node, Notes, `${at}`, 'x'.repeat(15_000))))
-        world.run(8_000)
-        world.inject('heal; bandwidth 100000 1>2')
-        const { values } = on(1, (node) => rx.request(node, rx.oneOf(), Work, 0), 5_000)
-        expect(values.map(({ msg }) => msg)).toEqual([10])
-      },
-      { peers: 2 },
-    ))
-})
 
 describe('StallClock.explainsLoss', () => {
   it('links that fall silent just after a stall are lost over 10 s after it, and still get a replay', () => {
@@ -111,33 +83,6 @@ describe('StallClock.mayHaveBeenLost', () => {
     })
     expect(warnings).toEqual([])
   })
-})
-
-describe('the second confirmation of WakeUp', () => {
-  it("a key's owner waits for the write of a call that has crossed its offers", () =>
-    cluster(
-      (on, world) => {
-        for (const pid of [2, 3]) {
-          const notes = followNotes(on, world, pid)
-          const countUp = (node: rx.ClusterNode) => {
-            const count = Number(notes.values.get('a') ?? 0) + 1
-            rx.publishOne(node, Notes, 'a', count)
-            return count
-          }
-          on(pid, (node) => rx.handle(node, Work, () => countUp(node), { offer: true }), 500)
-        }
-        const add = (node: rx.ClusterNode) => defer(() => rx.request(node, rx.oneOf({ key: 'a' }), Work, 0))
-        const owner = on(1, add, 500).values[0]!.pid
-        const interim = owner === 2 ? 3 : 2
-        stall(world, owner, 15_000)
-        // The caller sees the offers late, and the interim owner's writes are slow, as beside a replay.
-        world.inject(`delay 100ms ${owner}>1; delay 150ms ${interim}>${owner}`)
-        const { values } = on(1, (node) => add(node).pipe(repeat({ delay: 40 })), 5_000)
-        expect([...new Set(values.map(({ pid }) => pid))]).toEqual([interim, owner])
-        expect(values.map(({ msg }) => msg - 2)).toEqual(upTo(values.length))
-      },
-      { limits },
-    ))
 })
 
 describe('the time at which a FlowPeer was last heard', () => {

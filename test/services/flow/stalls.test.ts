@@ -1,12 +1,10 @@
 /** What a node does when it wakes from a stall, or returns from an outage. */
 import * as t from 'io-ts'
-import { Subject, of, tap } from 'rxjs'
+import { Subject, of } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import type { World } from '../../../src/testing.ts'
-import { collectWarnings } from '../../habits/kit.ts'
-import { onBus } from './bus/on-bus.ts'
-import { Numbers, type On, Work, cluster } from './cluster.ts'
+import { Numbers, type On, Work, cluster, upTo } from './cluster.ts'
 
 const Counts = rx.defineTopic({ name: 'counts', value: t.number, retain: 1 })
 
@@ -87,72 +85,36 @@ it('calls, streams and offers survive when all nodes are suspended together', ()
   }))
 
 it.each([
-  ['a long pause', 0, 20_000],
-  ['a short pause that follows a partition', 5_500, 7_000],
-])('after %s, a node offers its services only with what it has missed', (_, cutMs, pauseMs) =>
+  ['a long pause', 20_000, 0],
+  ['a pause that ends before it is lost', 9_000, 0],
+  ['a long pause, on a slow link', 20_000, 100_000],
+])('after %s, a map is incomplete until it has what it missed', (_, pauseMs, bandwidth) =>
   cluster((on, world) => {
-    worker(on, 2)
     const [, map] = world.pids.map((pid) => follow(on, world, pid))
-    if (cutMs > 0) world.partition([1, 3], [2])
-    world.run(cutMs)
+    if (bandwidth > 0) world.inject(`bandwidth ${bandwidth}`)
     world.pause(2)
-    world.run(pauseMs)
-    world.heal()
-    world.as(3, (node) => rx.publishOne(node, Counts, 'a', 7))
-    const known: unknown[] = []
-    const offers = (node: rx.ClusterNode) => rx.providers(node, Work)
-    on(1, (node) => offers(node).pipe(tap(() => known.push(map!.values.get('a')))))
+    world.run(pauseMs - 100)
+    world.as(3, (node) => upTo(3_000).forEach((at) => rx.publishOne(node, Counts, `${at}`, at)))
+    world.run(100)
     world.resume(2)
-    if (cutMs === 0) expect(world.as(2, () => map!.complete)).toBe(false)
-    world.run(4_000)
-    expect([known, map!.complete]).toEqual([[undefined, 7], true])
+    expect(world.as(2, () => map!.complete)).toBe(false)
+    expect(world.runUntil(() => world.as(2, () => map!.complete), 10_000)).toBe(true)
+    expect(map!.values.size).toBe(3_000)
   }),
 )
 
-it('it waits 5 s for a peer that has died meanwhile', () =>
+it('a node that wakes serves at once, although a peer has died meanwhile', () =>
   cluster((on, world) => {
     worker(on, 2)
-    for (const pid of world.pids) follow(on, world, pid)
+    const [, map] = world.pids.map((pid) => follow(on, world, pid))
     world.pause(2)
     world.crash(3)
     world.run(20_000)
-    const offers = on(1, (node) => rx.providers(node, Work))
     world.resume(2)
-    world.run(4_900)
-    expect(offers.values).toEqual([[]])
-    world.run(200)
-    expect([offers.values, call(on, 1, 1).end]).toEqual([[[], [2]], 'complete'])
+    const answer = call(on, 1, 1)
+    world.run(500)
+    expect([answer.end, world.as(2, () => map!.complete)]).toEqual(['complete', false])
   }))
-
-it('a service that ends while the node catches up is not offered again', () =>
-  cluster((on, world) => {
-    const service = on(2, (node) => rx.handle(node, Work, () => of(1), { offer: true }))
-    for (const pid of world.pids) follow(on, world, pid)
-    world.pause(2)
-    world.crash(3)
-    world.run(20_000)
-    const offers = on(1, (node) => rx.providers(node, Work))
-    world.resume(2)
-    world.run(3_000)
-    world.as(2, () => service.subscription!.unsubscribe())
-    world.run(5_000)
-    expect(offers.values).toEqual([[]])
-  }))
-
-it('it warns once if it serves without having caught up', () => {
-  const warnings = collectWarnings()
-  cluster((on, world) => {
-    for (const pid of world.pids) follow(on, world, pid)
-    world.pause(2)
-    world.crash(3)
-    world.run(20_000)
-    world.resume(2)
-    world.run(20_000)
-  })
-  expect(warnings).toEqual([
-    expect.stringMatching(/node 2 .* not caught up .* 5000 ms \(no answer from 3\)/),
-  ])
-})
 
 it.each([1_000, 5_000])(
   'it does not wait for a peer that has closed %i ms into the stall',
@@ -172,85 +134,26 @@ it.each([1_000, 5_000])(
 )
 
 it.each([
-  ['all peers', 3, []],
-  ['its only peer, which catches up too,', 2, []],
-  ['one of two peers', 3, [3]],
-])('a node that was cut off has what it missed when %s can call it again', (_, peers, crashed) =>
+  ['a third node pauses at the heal', 'heal; pause 3'],
+  ['the map has much to fetch', 'heal; bandwidth 50000 1>4'],
+])('a service answers once its link is up after a partition, although %s', (_, heal) =>
   cluster(
     (on, world) => {
-      worker(on, 2)
-      const [, map] = world.pids.map((pid) => follow(on, world, pid))
-      world.partition(
-        world.pids.filter((pid) => pid !== 2),
-        [2],
-      )
+      worker(on, 4)
+      const maps = world.pids.map((pid) => follow(on, world, pid))
+      world.partition([1, 2], [3, 4])
       world.run(15_000)
-      for (const pid of crashed) world.crash(pid)
-      world.as(1, (node) => rx.publishOne(node, Counts, 'a', 7))
-      const [known, offeredMs]: unknown[][] = [[], []]
-      let backMs = 0
-      const note = () => known!.push(map!.values.get('a')) && offeredMs!.push(world.nowMs - backMs)
-      on(1, (node) => rx.providers(node, Work).pipe(tap(note)))
-      on(1, (node) =>
-        node.links.pipe(
-          tap((links) => (backMs ||= links.get(2)?.state === 'up' ? world.nowMs : 0)),
-        ),
-      )
-      world.heal()
-      world.run(15_000)
-      expect(known).toEqual([undefined, 7])
-      expect(offeredMs![1]).toBeLessThan(2_500)
-    },
-    { peers },
-  ),
-)
-
-it('a node that has kept a peer goes on offering when another one is back', () =>
-  cluster((on, world) => {
-    worker(on, 2)
-    for (const pid of world.pids) follow(on, world, pid)
-    const offers = on(1, (node) => rx.providers(node, Work))
-    world.partition([1, 2], [3])
-    world.run(15_000)
-    world.heal()
-    world.run(10_000)
-    expect(offers.values).toEqual([[2]])
-  }))
-
-it('a node without retained topics withdraws nothing after an outage', () =>
-  cluster((on, world) => {
-    worker(on, 2)
-    const offers = on(2, (node) => rx.providers(node, Work))
-    world.partition([1, 3], [2])
-    world.run(15_000)
-    world.heal()
-    world.run(10_000)
-    expect(offers.values).toEqual([[2]])
-  }))
-
-it.each([15_000, 40_000])(
-  'on a bus, a node that was cut off for %i ms serves with what it has missed', { tags: 'slow' },
-  (ms) =>
-    onBus((on, world) => {
-      const [, map] = [1, 2, 3].map((pid) => follow(on, world, pid))
-      on(
-        2,
-        (node) =>
-          rx.handle(node, Work, () => of(map!.values.get('many/499') ?? -1), { offer: true }),
-        10_000,
-      )
-      const own = on(2, (node) => rx.providers(node, Work))
-      world.partition([1, 3, 4, 5], [2])
-      world.run(ms)
-      world.as(1, (node) => {
-        for (let at = 0; at < 500; at++) rx.publishOne(node, Counts, `many/${at}`, 7)
-      })
+      world.as(1, (node) => upTo(5_000).forEach((at) => rx.publishOne(node, Counts, `${at}`, at)))
       world.run(1_000)
-      const answer = call(on, 1, 0, 30_000)
-      world.heal()
-      world.inject('delay 20ms')
-      world.run(20_000)
-      expect(answer.values).toMatchObject([{ msg: 7 }])
-      expect(own.values).toEqual([[2], [], [2]])
-    }),
+      world.inject(heal)
+      world.runUntil(() => world.node(2).links.value.get(4)?.state === 'up', 20_000)
+      const answer = call(on, 2, 1)
+      world.run(200)
+      expect(answer.end).toBe('complete')
+      world.inject('resume 3')
+      world.run(30_000)
+      expect(maps.map(({ values }) => values.size)).toEqual([5_000, 5_000, 5_000, 5_000])
+    },
+    { peers: 4 },
+  ),
 )

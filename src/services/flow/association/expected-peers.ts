@@ -1,13 +1,10 @@
 /** Tracks the peers that a node waits for after a long stall of its process. */
 import { Subject, type Unsubscribable } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
-import { CATCH_UP_MS } from '../tuning.ts'
+import { GRACE_MS } from '../tuning.ts'
 import type { StallClock } from './stall-clock.ts'
 
-/**
- * The peers expected to reconnect. Each is awaited for `CATCH_UP_MS`, unless it closes or is
- * removed.
- */
+/** The peers expected to reconnect. Each is awaited for `GRACE_MS`, unless it closes or is removed. */
 export class ExpectedPeers {
   /** Emits when the process wakes from a stall, before it notices that any peer is lost. */
   readonly woken = new Subject<void>()
@@ -32,7 +29,7 @@ export class ExpectedPeers {
   begin(pids: Iterable<Pid>): void {
     for (const pid of pids) this.#pids.add(pid)
     this.#timer?.unsubscribe()
-    this.#timer = this.#clock.after(CATCH_UP_MS).subscribe(() => {
+    this.#timer = this.#clock.after(GRACE_MS).subscribe(() => {
       for (const pid of [...this.#pids]) this.end(pid)
     })
     this.woken.next()

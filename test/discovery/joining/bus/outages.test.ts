@@ -1,7 +1,6 @@
 /** Instances on a simulated bus whose server is away, for all of them or for some. */
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
-import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { Replica } from '../deployment.ts'
 import { type BusDeployment, onBus } from './on-bus.ts'
 import { Add, KEYS, News, Shop, add, record } from './shop.ts'
@@ -139,31 +138,6 @@ describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s a
     }))
 })
 
-it('lets the own calls of an instance that was given up wait for its catch-up', () =>
-  onBus((bus, world) => {
-    const { shop, all } = open(bus, 3)
-    const [victim, ...others] = all as [Replica, ...Replica[]]
-    bus.cut('down', victim)
-    world.run(15_000)
-    const calls = load(bus, others, 2_000)
-    bus.reconnect(victim)
-    world.run(7)
-    calls.push(...KEYS.map((key) => add(victim, key)))
-    world.run(15_000)
-    expect([confirmed(calls), shop.totalOf(victim)]).toEqual([80, 80])
-  }))
-
-it('withholds the offers of a frozen instance that has lost its keys, but not its sessions', () =>
-  onBus((bus, world) => {
-    const { all } = open(bus, 3)
-    const [own, seen] = all.map((one) => record(one, (node) => rx.providers(node, Add)))
-    all[0]!.process.pause()
-    world.runUntil(() => seen!.values.at(-1)?.length === 2, 15_000)
-    all[0]!.process.resume()
-    world.run(5_000)
-    expect(own!.values.map(({ length }) => length)).toEqual([3, 2, 3])
-  }))
-
 it('checks the links to a member that has reconnected', () =>
   onBus((bus, world) => {
     const [, other] = bus.joinAll([1, 2])
@@ -250,28 +224,6 @@ it('keeps a job in place if a newcomer joins while the instances return from an 
     expect(shop.starts).toEqual([1])
   }))
 
-it('lets the catch-up wait until a successor has said which topics it retains', () =>
-  onBus((bus, world) => {
-    const { shop, all } = open(bus, 2)
-    const [victim, other] = all as [Replica, Replica]
-    bus.cut('down', victim)
-    world.run(15_000)
-    const successor = bus.join(3, { main: shop.main })
-    world.run(2_000)
-    other.process.runAs(() => void other.node.close())
-    world.run(15_000)
-    const calls = load(bus, [successor], 2_000)
-    const offering = record(victim, (node) => rx.providers(node, Add))
-    bus.drops = (subject) => !subject.startsWith('m.')
-    bus.reconnect(victim)
-    calls.push(...load(bus, [victim], 1_000))
-    expect(offering.values.at(-1)).toEqual([])
-    bus.drops = () => false
-    world.run(15_000)
-    expect(offering.values.at(-1)).toHaveLength(2)
-    expect([confirmed(calls), shop.totalOf(victim)]).toEqual([60, 60])
-  }))
-
 it('keeps the keys in place if a newcomer is the first to connect after an outage', () =>
   onBus((bus, world) => {
     const { shop, all } = open(bus, 4)
@@ -287,21 +239,4 @@ it('keeps the keys in place if a newcomer is the first to connect after an outag
     }
     world.run(20_000)
     expect([confirmed(calls), shop.totalOf(all[0]!)]).toEqual([calls.length, calls.length])
-  }))
-
-it('starts no catch-up for a stall of long ago when a peer replaces a new association', () =>
-  onBus((bus, world) => {
-    const [one, other] = open(bus, 2).all as [Replica, Replica]
-    bus.block(one, 4_500)
-    world.run(20_000)
-    bus.cut('down', one, other)
-    world.run(20_000)
-    const offering = record(one, (node) => rx.providers(node, Add))
-    const { mesh } = flowOf('test', one.node)
-    const peer = () => mesh.peers.get(other.node.pid)
-    bus.reconnect(one, other)
-    expect(world.runUntil(() => peer()?.association !== undefined, 5_000)).toBe(true)
-    one.process.runAs(() => peer()!.lose({ reason: 'peer-timeout', message: 'replaced', isByPeer: true }))
-    world.run(10_000)
-    expect(offering.values.map((pids) => pids.length)).toEqual([2])
   }))
