@@ -54,7 +54,6 @@ export const FULL_ONLY = [
   'raft/store/slow-links',
   'scenarios/recovery-costs',
   'services/flow/explore',
-  'services/flow/stalls',
   'services/flow/streams/calling/choosing-providers',
   'services/flow/streams/shedding/overload',
   'services/flow/streams/shedding/overload-processes',

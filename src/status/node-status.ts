@@ -159,6 +159,8 @@ export interface NodeStatus {
     | { readonly reason: string; readonly needsRestart: boolean; readonly isFile?: boolean }
     | undefined
   readonly deadPaths?: readonly DeadPath[]
+  /** The peers on NATS whose release cannot share services, topics and presence with the node. */
+  readonly olderPeers?: readonly Pid[] | undefined
   /** The number of topic messages for this node that publishers have dropped. */
   readonly missed?: number
   /** The duplicate pids detected since the previous status, with their endpoints if known. */

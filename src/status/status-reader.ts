@@ -110,7 +110,7 @@ export function presentOf(
   all: readonly Stats[] = [],
 ): Pick<
   NodeStatus,
-  'links' | 'replicas' | 'tallies' | 'missing' | 'lookUp' | 'unusable' | 'deadPaths'
+  'links' | 'replicas' | 'tallies' | 'missing' | 'lookUp' | 'unusable' | 'deadPaths' | 'olderPeers'
 > {
   const { tallies, watchers, instance } = servicesOf(node) as NodeServices
   const links = [...node.links.value]
@@ -127,6 +127,7 @@ export function presentOf(
     lookUp: instance?.lookUp(),
     unusable: unusablePeersOf(node),
     deadPaths: deadPaths(findFlow(node), node.links.value),
+    olderPeers: findFlow(node)?.directory.olderPeers.pids,
     replicas: replicasOf(node, allowsPayloads),
     tallies: tallies?.report().filter(({ type, episode }) => episode ?? TOTALS.has(type)) ?? [],
   }

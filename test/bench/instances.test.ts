@@ -41,9 +41,9 @@ it('a restart of the server takes no more messages with more services', () => {
   expect(ten).toBeLessThan(1.2 * one!)
 })
 
-it('a restart of the server takes more messages with maxStallMs', () => {
+it('a restart of the server takes no more messages with maxStallMs', () => {
   const { 3: plain, 5: keeping } = costs
-  expect(keeping['restart']!['messages']!).toBeGreaterThan(plain['restart']!['messages']!)
+  expect(keeping['restart']!['messages']!).toBeLessThan(1.1 * plain['restart']!['messages']!)
 })
 
 it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', () => {

@@ -6,12 +6,25 @@ import { type NodeReport, groupBy } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
 export type PathDetail = Readonly<
-  { cause: 'path'; path: DeadPath } | { cause: 'look-up'; failure: LookUpFailure; isAlone: boolean }
+  | { cause: 'path'; path: DeadPath }
+  | { cause: 'look-up'; failure: LookUpFailure; isAlone: boolean }
+  | { cause: 'release' }
 >
 type Found = Diagnosis<PathDetail>
 
 export function diagnosePaths(nodes: readonly NodeReport[]): Found[] {
-  return [...failedLookUps(nodes), ...deadPaths(nodes)]
+  return [...failedLookUps(nodes), ...deadPaths(nodes), ...olderPeers(nodes)]
+}
+
+/** Returns one problem per node of an older release, with which no services or topics work. */
+function olderPeers(nodes: readonly NodeReport[]): Found[] {
+  const pids = new Set(nodes.flatMap(({ status }) => status?.olderPeers ?? []))
+  return [...pids].map((pid) => ({
+    type: 'older-release',
+    tone: 'bad',
+    pids: [pid],
+    detail: { cause: 'release' },
+  }))
 }
 
 /**

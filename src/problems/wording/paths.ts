@@ -12,6 +12,11 @@ export function wordPath({ pids, detail }: Diagnosis<PathDetail>, nodes: NodesTe
     const text = `${capitalized(nodes(...pids))} cannot look up the members at “${name}” (${reason}). ${effect}`
     return { text, next: `${capitalized(advice)}.`, mark: 'look-up fails' }
   }
+  if (detail.cause === 'release') {
+    const text = `${capitalized(nodes(...pids))} runs an older release. Services, topics and presence on NATS do not work with it, so jobs may run twice.`
+    const next = 'Stop all nodes of one release before you start those of the other.'
+    return { text, next, mark: 'older release' }
+  }
   const { isStalled, reason } = detail.path
   const ends = `${nodes(...pids.slice(0, 1))} and ${nodes(...pids.slice(1))}`
   const text = `The connection for topics, services and jobs between ${ends} has failed${reason ? ` (${reason})` : ''}, although the main link is up.`

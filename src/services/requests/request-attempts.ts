@@ -181,7 +181,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
   #fail(error: unknown): void {
     const current = this.#current
     this.#endAttempt()
-    const named = namingOutage(error, servicesOf(this.#mailbox)?.busRoster)
+    const named = namingOutage(error, servicesOf(this.#mailbox)?.busRoster?.reception)
     this.#context.runInAsyncScope(() => current?.error(named))
   }
 

@@ -94,12 +94,6 @@ export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEven
         `recording has dropped its earliest events: ${advice}`,
     )
   }
-  if (recording.bind.startsWith('nats:')) {
-    reasons.push(
-      'on NATS, announcements of services, topic listeners and presence go through the server ' +
-        'and are not recorded',
-    )
-  }
   if (!trace.some((event) => event.type === 'sent' && isFlow(event))) {
     reasons.push(
       `the recorded node used ${traffic}, but the replayed protocol does not: pass the ` +

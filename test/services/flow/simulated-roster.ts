@@ -9,6 +9,8 @@ import { internalsOf } from '../../../src/node/node-internals.ts'
 import { SimCluster } from '../../../src/testing/simulation/cluster/sim-cluster.ts'
 import { SIM_PORT, simHost } from '../../../src/testing/simulation/cluster/sim-config.ts'
 
+const JOIN_MS = 10
+
 /** @param busOf returns the bus of the node that has just been opened */
 export function withRosters(busOf: (node: ClusterNode) => Bus, onEnd = onTestFinished): void {
   const { graceMs } = joinSettings({ cluster: 'simulation', nats: {} })
@@ -38,7 +40,7 @@ export function withRosters(busOf: (node: ClusterNode) => Bus, onEnd = onTestFin
     const addPeer = peers.addPeer.bind(peers)
     peers.addPeer = (peer) => addPeer({ ...peer, endpoint: `tcp://${simHost(peer.pid)}:${SIM_PORT}` })
     busRoster.start(opened.node, graceMs)
-    busRoster.reception.confirmed.subscribe(() => (busRoster.hasJoined = true))
+    this.environmentOf(process).scheduler.schedule(() => (busRoster.hasJoined = true), JOIN_MS)
     return opened
   }
 }

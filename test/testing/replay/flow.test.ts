@@ -105,7 +105,6 @@ it.each([
     () => ({ dropped: 20, events: provided.events.slice(20) }),
     'recordEvents',
   ],
-  ['was made on NATS', () => ({ bind: 'nats://node-1' }), 'on NATS'],
 ])('says why a recording that %s differs', (_, change, reason) => {
   const replay = replayRecording({ ...provided, ...change() }, provider({ reply: 'other' }))
   expect(replay.reasons).toContainEqual(expect.stringContaining(reason))

@@ -26,15 +26,12 @@ export interface Content {
   readonly value?: Bytes | undefined
 }
 
-/**
- * The process that owns a record. This is an `Association`, unless the record came over the NATS
- * bus.
- */
+/** Identifies the process that owns a record. */
 export type RecordOwner = Pick<Association, 'pid' | 'incarnation'>
 
 /** A record of this node or of a peer. */
 export interface DirectoryRecord extends Content {
-  readonly owner: RecordOwner
+  readonly owner: Association
   /** The record's id, unique within the owner's process. */
   readonly ref: number
 }

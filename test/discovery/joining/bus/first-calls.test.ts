@@ -1,5 +1,5 @@
 /** When the first calls of an instance leave, and what they must not pass or miss. */
-import { type Observable, map, merge, of, switchMap, timer } from 'rxjs'
+import { type Observable, map, merge, of } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { ownerOfKey } from '../../../../src/services/flow/streams/calling/key-owner.ts'
@@ -89,137 +89,11 @@ describe('beside running members', () => {
       expect(calls.map(({ values }) => values[0])).toEqual(KEYS.map((key) => ownerOfKey(key, pids)))
     }))
 
-  it('a first call finds a provider that was given up, and has yet to send a heartbeat', () =>
-    besideProviders(2, ([, returning], bus, world) => {
-      const caller = bus.join(9)
-      bus.drops = (subject, host) => subject.startsWith('m.') && host === returning!.host
-      world.run(13_000)
-      bus.block(returning!, 50)
-      const { values } = record(caller, (node) => rx.providers(node, Price))
-      world.run(300)
-      expect(values[0]).toHaveLength(2)
-    }))
-
-  it('a first call by key reaches an owner whose heartbeat has yet to name its offer', () =>
-    besideProviders(1, ([provider], bus, world) => {
-      const [changing, caller] = [bus.join(2), bus.join(9)]
-      const withdrawn = changing.process.runAs(() => offer(changing.node, Order).subscribe())
-      world.run(1_000)
-      // The heartbeat of this change delays that of the next.
-      changing.process.runAs(() => withdrawn.unsubscribe())
-      world.run(2)
-      record(changing, (node) => offer(node, Price))
-      world.run(1)
-      bus.block(changing, 50)
-      const calls = KEYS.map((key) => record(caller, (node) => call(node, Price, 0, key)))
-      world.run(1_000)
-      const pids = [provider!.node.pid, changing.node.pid]
-      expect(calls.map(({ values }) => values[0])).toEqual(KEYS.map((key) => ownerOfKey(key, pids)))
-    }))
-
-  it('after an outage, a first burst spreads over the providers that have started meanwhile', () =>
-    onBus((bus, world) => {
-      const caller = bus.join(9)
-      bus.cut('down', caller)
-      const [, busy] = [1, 2].map((host) => bus.join(host, { main: provide }))
-      world.run(1_000)
-      bus.block(busy!, 100)
-      bus.reconnect(caller)
-      const { values } = record(caller, (node) => burst(node, Price))
-      world.run(1_000)
-      expect(values.filter((pid) => pid === busy!.node.pid)).toHaveLength(3)
-    }))
-
-  it('a topic delays only the calls of its first 250 ms', () =>
+  it('a topic delays no call', () =>
     besideProviders(2, (_, bus, world) => {
       const caller = bus.join(9, { main: (node) => rx.listen(node, News).subscribe() })
-      world.run(200)
-      expect(msUntil(world, caller, (node) => call(node, Price))).toBeLessThan(80)
+      expect(msUntil(world, caller, (node) => call(node, Price))).toBeLessThan(40)
       expect(msUntil(world, caller, (node) => call(node, Stock))).toBeLessThan(40)
-    }))
-})
-
-describe('a first burst includes a provider that offers 100 ms later', () => {
-  const offerSoon = (late: Replica) =>
-    record(late, () => timer(100).pipe(switchMap(() => offer(late.node, Price))))
-
-  function expectShare(late: Replica, caller: Replica, world: SimWorld) {
-    offerSoon(late)
-    const { values } = record(caller, (node) => burst(node, Price))
-    world.run(1_000)
-    expect(values.filter((pid) => pid === late.node.pid)).toHaveLength(3)
-  }
-
-  it('if it has just started', () =>
-    besideProviders(1, (_, bus, world) => {
-      const caller = bus.join(9)
-      world.run(1_000)
-      expectShare(bus.join(2), caller, world)
-    }))
-
-  it('if it was still joining when the caller started', () =>
-    besideProviders(1, (_, bus, world) => {
-      const late = bus.start(2)
-      world.run(10)
-      expectShare(late, bus.join(9), world)
-    }))
-
-  it('if it has just added another definition', () =>
-    besideProviders(1, (_, bus, world) => {
-      const [late, caller] = [bus.join(2), bus.join(9)]
-      world.run(1_000)
-      record(late, (node) => offer(node, Order))
-      expectShare(late, caller, world)
-    }))
-
-  it.each(['provider', 'caller'])('if the %s has just returned to the server', (who) =>
-    besideProviders(1, (_, bus, world) => {
-      const [late, caller] = [bus.join(2), bus.join(9)]
-      world.run(1_000)
-      bus.reconnect(who === 'caller' ? caller : late)
-      world.run(10)
-      expectShare(late, caller, world)
-    }),
-  )
-
-  it.each(['that was given up', 'that was never heard'])('if it is a returning member %s', (kind) =>
-    besideProviders(1, (_, bus, world) => {
-      const caller = bus.join(9)
-      if (kind === 'that was never heard') bus.split([2])
-      const late = bus.join(2, { main: (node) => offer(node, Order).subscribe() })
-      world.run(1_000)
-      const isBeat = (subject: string, host: number) => subject === 'm.all' && host === late.host
-      const isAnswer = (subject: string, host: number) =>
-        subject === `m.${caller.node.pid}` && host === late.host
-      bus.drops = (subject, host) => isBeat(subject, host) || isAnswer(subject, host)
-      world.run(13_000)
-      bus.split([])
-      bus.drops = isAnswer
-      bus.published.length = 0
-      world.runUntil(() => bus.published.some(({ subject, host }) => isBeat(subject, host)), 4_000)
-      expectShare(late, caller, world)
-    }),
-  )
-
-  it('if no member offered the service before', () =>
-    onBus((bus, world) => {
-      const [late, caller] = [bus.join(2), bus.join(9)]
-      world.run(1_000)
-      offerSoon(late)
-      const { values } = record(caller, (node) => rx.providers(node, Price))
-      world.run(1_000)
-      expect(values).toEqual([[late.node.pid]])
-    }))
-
-  it('if the caller has just begun to offer that service too', () =>
-    besideProviders(1, (_, bus, world) => {
-      const [late, caller] = [bus.join(2), bus.join(9)]
-      world.run(1_000)
-      record(caller, (node) => offer(node, Price))
-      offerSoon(late)
-      const { values } = record(caller, (node) => burst(node, Price))
-      world.run(1_000)
-      expect(values.filter((pid) => pid === late.node.pid)).toHaveLength(2)
     }))
 })
 

@@ -1,14 +1,14 @@
 /** Instances come and go on a simulated bus. */
-import { NEVER, interval, map, mergeMap, of, startWith, take } from 'rxjs'
-import { expect, it } from 'vitest'
+import { NEVER, interval, map, mergeMap, of, take } from 'rxjs'
+import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { Hosts } from '../../../../src/common/ports/facilities/hosts.ts'
 import { parseNote } from '../../../../src/discovery/joining/bus/notes.ts'
 import { joinSettings } from '../../../../src/discovery/joining/join-options.ts'
 import { internalsOf } from '../../../../src/node/node-internals.ts'
 import { simulateAsync } from '../../../../src/testing.ts'
-import { onBus } from './on-bus.ts'
-import { Add, Counts, News, Online, Shop, add, anything, record } from './shop.ts'
+import { type BusDeployment, onBus } from './on-bus.ts'
+import { Add, News, Shop, add, anything, record } from './shop.ts'
 
 const topic = (index: number) => rx.defineTopic({ name: `topic-${index}`, value: anything })
 
@@ -56,7 +56,7 @@ it('keeps no peer and no subscription of the instances that a deploy has replace
     expect([shop.running.size, bus.subscriptions]).toEqual([1, subscriptions])
   }))
 
-it('drops the records of a crashed member after 11 s of silence, and the peer after its grace', () =>
+it('drops the records of a crashed member after 5 to 12 s, and the peer after its grace', () =>
   onBus((bus, world) => {
     const shop = new Shop()
     const [victim, other] = bus.joinAll([1, 2], { main: shop.main })
@@ -64,9 +64,9 @@ it('drops the records of a crashed member after 11 s of silence, and the peer af
     world.run(5_000)
     bus.kill(victim)
     bus.kill(permanent)
-    world.run(7_900)
+    world.run(4_900)
     expect(shop.online.get(other)).toBe(2)
-    world.run(4_200)
+    world.run(7_200)
     expect([shop.online.get(other), shop.running.has(2), other.node.peers.value.size]).toEqual([1, true, 2])
     world.run(10_000)
     expect([...other.node.peers.value.keys()]).toEqual([3])
@@ -166,26 +166,12 @@ it('lets changes of definitions share heartbeats', () =>
     expect(bus.published.filter(({ host, subject }) => host === 1 && subject === 'm.all').length).toBeLessThan(13)
   }))
 
-it('refuses a definition that would not fit its heartbeat, and stays a member', () =>
+it('keeps any number of definitions out of its heartbeat', () =>
   onBus((bus, world) => {
     const [one] = bus.joinAll([1, 2])
     const listeners = Array.from({ length: 2_000 }, (_, index) => record(one, (node) => rx.listen(node, topic(index))))
-    const again = record(one, (node) => rx.listen(node, topic(0), 'other'))
     world.run(30_000)
-    expect(listeners.findIndex(({ error }) => error)).toBe(341)
-    expect(listeners[341]!.error).toMatchObject({ code: 'OVERLOADED', message: expect.stringContaining('max_payload') })
-    expect([again.error, one.warnings, bus.areOneCluster()]).toEqual([undefined, [], true])
-  }))
-
-it('repairs a lost change at the next heartbeat', () =>
-  onBus((bus, world) => {
-    const shop = new Shop()
-    const [one, other] = bus.joinAll([1, 2], { main: shop.main })
-    world.run(5_000)
-    bus.drops = (subject) => subject.startsWith('d.')
-    record(one, (node) => NEVER.pipe(startWith(1), rx.track(node, Online, 'late')))
-    world.run(3_100)
-    expect(shop.online.get(other)).toBe(3)
+    expect([listeners.filter(({ error }) => error), one.warnings, bus.areOneCluster()]).toEqual([[], [], true])
   }))
 
 // The block begins at each step of the search and of the handshake that follows it.
@@ -213,17 +199,15 @@ it('gives the first messages of a newcomer to a listener that is busy while it j
     expect(heard.values).toHaveLength(1)
   }))
 
-it('holds a first call for a frozen provider only if the call has a key', () =>
+it('holds a first call for a frozen provider for a second', () =>
   onBus((bus, world) => {
     const [frozen] = bus.joinAll([1, 2], { main: new Shop().main })
     const caller = bus.join(3)
     world.run(2_000)
     bus.block(frozen, 7_000)
-    const [plain, keyed] = [record(caller, (node) => rx.request(node, rx.oneOf(), Add, 'a')), add(caller, 'a')]
+    const plain = record(caller, (node) => rx.request(node, rx.oneOf(), Add, 'a'))
     world.run(1_100)
     expect(plain.values).toMatchObject([{ msg: 2 }])
-    world.run(4_000)
-    expect(keyed.error?.message).toContain('not all providers have answered')
   }))
 
 it('stops waiting for the offer of a member whose link stays down', () =>
@@ -278,8 +262,8 @@ it('sends its first messages to the other listeners at once, and tells a late on
     world.run(1_100)
     expect(heard.map(({ values }) => values.length)).toEqual([0, 20, 20])
     world.run(5_000)
-    expect(heard.map(({ values }) => values.length)).toEqual([11, 20, 20])
-    expect(gaps).toMatchObject([{ count: 9 }])
+    expect(heard.map(({ values }) => values.length)).toEqual([13, 20, 20])
+    expect(gaps).toMatchObject([{ count: 7 }])
   }))
 
 it('moves the keys of a crashed member on all instances at the same time', () =>
@@ -293,15 +277,35 @@ it('moves the keys of a crashed member on all instances at the same time', () =>
     expect(others.map((one) => shop.online.get(one))).toEqual([3, 3, 3])
   }))
 
-it('keeps no record of a map that does not fit its heartbeat', () =>
-  onBus((bus, world) => {
-    const one = bus.join(1)
-    record(one, (node) => rx.retainedMap(node, Counts))
-    world.run(1_000)
-    const { digest } = internalsOf(one.node).busRoster!
-    // A further map needs two definitions, and there is room for one.
-    for (let index = Object.keys(digest()).length; index < 340; index++) record(one, (node) => rx.listen(node, topic(index)))
-    const map = record(one, (node) => rx.retainedMap(node, rx.defineTopic({ name: 'late', value: anything, retain: 1 })))
-    world.run(1_000)
-    expect([map.error?.code, Object.keys(digest()).length]).toEqual(['OVERLOADED', 340])
-  }))
+describe('beside a member of the previous release', () => {
+  function asOlder(bus: BusDeployment, host: number) {
+    bus.rewrite = (bytes, from) => (from === host ? Buffer.from(`${bytes}`.replace(/"version":\d+,/, '')) : bytes)
+  }
+
+  it('an instance is refused, with the upgrade step', () =>
+    onBus((bus, world) => {
+      const older = bus.join(1)
+      asOlder(bus, 1)
+      const newer = bus.start(2)
+      world.run(200)
+      expect(newer.error).toMatchObject({
+        code: 'NOT_ADMITTED',
+        message: expect.stringContaining(`node ${older.node.pid} of an older release is running: stop all nodes`),
+      })
+    }))
+
+  it('a command joins', () =>
+    onBus((bus) => {
+      bus.join(1)
+      asOlder(bus, 1)
+      expect(bus.join(2, { isClient: true }).node.peers.value.size).toBe(1)
+    }))
+
+  it('an instance joins if that member is only a command', () =>
+    onBus((bus) => {
+      bus.join(1)
+      bus.join(2, { isClient: true })
+      asOlder(bus, 2)
+      expect(bus.join(3).error).toBeUndefined()
+    }))
+})

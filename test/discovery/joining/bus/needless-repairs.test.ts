@@ -1,4 +1,4 @@
-/** The roster says who is lost, so the end of an association alone starts no further repair or catch-up. */
+/** The loss of an instance starts no needless repair, and withdraws no offer. */
 import { interval } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
@@ -6,7 +6,7 @@ import { RetainedTopic } from '../../../../src/services/flow/retained/retained-t
 import { onBus } from './on-bus.ts'
 import { Add, Counts, Shop, record } from './shop.ts'
 
-it('fetches from a survivor once for a gap, and once for the loss of the writer', () =>
+it('fetches from a survivor once for the loss of the writer, and not again when it is forgotten', () =>
   onBus((bus, world) => {
     const { main } = new Shop()
     const [writer, survivor] = [1, 2, 3].map((host) => bus.join(host, { main }))
@@ -16,13 +16,13 @@ it('fetches from a survivor once for a gap, and once for the loss of the writer'
     const fetch = vi.spyOn(RetainedTopic.prototype, 'fetch')
     onTestFinished(() => fetch.mockRestore())
     const fetches = () => fetch.mock.calls.filter(([pid]) => pid === survivor!.node.pid).length
-    // The links fail before the heartbeats stop, so the associations end before the roster's loss.
+    // The links fail before the heartbeats stop, so the writer is still a member.
     bus.partition([1], [2, 3])
     world.run(15_000)
     const afterGap = fetches()
     bus.kill(writer!)
     world.run(20_000)
-    expect([afterGap, fetches()]).toEqual([1, 2])
+    expect([afterGap, fetches()]).toEqual([1, 1])
   }))
 
 it('keeps the offers of an instance that lost its only association, but not every member', () =>

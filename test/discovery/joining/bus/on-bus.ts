@@ -28,6 +28,7 @@ export class BusDeployment extends Deployment {
   /** While it is set, a link ends at its next frame, as after a server's "no responders". */
   refusesFrames = false
   drops = (_subject: string, _host: number) => false
+  rewrite = (bytes: Buffer, _host: number) => bytes
   readonly #subscriptions = new Set<{ replica: Replica; subject: string; handler: BusHandler }>()
   readonly #away = new Map<Replica, 'hanging' | 'down'>()
   readonly #hosts = new Map<string, number>()
@@ -126,7 +127,7 @@ export class BusDeployment extends Deployment {
         if (bytes.length > MAX_BYTES) return 'max_payload exceeded'
         if (this.#away.has(replica) || this.drops(subject, replica.host)) return outage()
         this.published.push({ host: replica.host, subject })
-        const copy = Buffer.from(bytes)
+        const copy = this.rewrite(Buffer.from(bytes), replica.host)
         for (const one of this.#subscriptions) {
           if (one.subject !== subject) continue
           if (this.#apart.includes(replica.host) !== this.#apart.includes(one.replica.host)) continue

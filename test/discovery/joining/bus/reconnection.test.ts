@@ -19,7 +19,7 @@ it('sends only notes after a restart in which no record has changed', () =>
   }))
 
 it.each(['owner', 'follower'] as const)(
-  'fetches a missed change at once if the %s reconnects last',
+  'gets a missed change at once if the %s reconnects last',
   (last) =>
     onBus((bus, world) => {
       const [owner, follower] = bus.joinAll([1, 2])
@@ -30,16 +30,10 @@ it.each(['owner', 'follower'] as const)(
       bus.cut('down', owner, follower)
       owner.process.runAs(() => status.next('after'))
       world.run(100)
-      bus.published.length = 0
       for (const one of last === 'owner' ? [follower, owner] : [owner, follower]) {
         bus.reconnect(one)
         world.run(20)
       }
       expect(lists.values.at(-1)).toMatchObject([{ key: 'ada', value: 'after' }])
-      // One question, and one page.
-      expect(bus.published.filter(({ subject }) => !subject.startsWith('m.'))).toEqual([
-        { host: 2, subject: `n.${owner.node.pid}` },
-        { host: 1, subject: `n.${follower.node.pid}` },
-      ])
     }),
 )

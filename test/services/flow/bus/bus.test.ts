@@ -22,16 +22,13 @@ const offer = (node: rx.ClusterNode) => rx.handle(node, Work, () => node.pid, { 
 const ask = (node: rx.ClusterNode, count = 1) =>
   range(count).pipe(mergeMap(() => rx.request(node, rx.oneOf(), Work, 0)))
 
-it('shows the presence of all nodes without a session, until they close, crash or are removed', () =>
-  onBus((on, world, server) => {
+it('shows the presence of all nodes, until they close, crash or are removed', () =>
+  onBus((on, world) => {
     for (const pid of world.pids) on(pid, (node) => of(pid).pipe(rx.track(node, Online, 'n')))
     const { values } = on(1, (node) => rx.presence(node, Online), 500)
     expect(values).toHaveLength(1)
     expect(viewOf(values)).toEqual(['n=1', 'n=2', 'n=3', 'n=4', 'n=5'])
-    expect(sessions(world)).toEqual([])
-    server.published.length = 0
     world.run(30_000)
-    expect(server.published).toHaveLength(5 * 10)
     world.as(2, (node) => void node.close())
     world.as(1, (node) => node.removePeer(3))
     world.crash(4)
@@ -41,34 +38,17 @@ it('shows the presence of all nodes without a session, until they close, crash o
     expect(viewOf(values)).toEqual(['n=1', 'n=5'])
   }))
 
-it.each([1, 2])('repairs a lost change at once when node %i, which has no digests, reconnects', (pid) =>
-  onBus((on, world, server) => {
-    const value = new BehaviorSubject(0)
-    on(2, (node) => value.pipe(rx.track(node, Online, 'n')))
-    const { values } = on(1, (node) => rx.presence(node, Online), 500)
-    server.drops = () => true
-    world.as(2, () => value.next(1))
-    world.run(100)
-    server.drops = () => false
-    world.as(pid, () => server.subscriptions.get(pid)!.forEach((_, handler) => handler.subscribed()))
-    world.run(100)
-    expect(viewOf(values)).toEqual(['n=1'])
-  }))
-
-it('reports every update of a presence, and repairs one that changed only its headers', () =>
-  onBus((on, world, server) => {
+it('reports every update of a presence, also one that changes only its headers', () =>
+  onBus((on, world) => {
     const value = new BehaviorSubject(0)
     const marks = ['a', 'a', 'b', 'c']
     const headers = () => ({ mark: marks.shift()! })
     on(2, (node) => value.pipe(rx.track(node, Online, 'n', { headers })))
     const { values } = on(1, (node) => rx.presence(node, Online), 500)
-    for (const isLost of [false, false, true]) {
-      server.drops = () => isLost
+    for (const _ of upTo(3)) {
       world.as(2, () => value.next(0))
       world.run(50)
     }
-    server.drops = () => false
-    world.run(4_000)
     expect(values.slice(1)).toMatchObject(
       ['a', 'b', 'c'].map((mark) => ({ changes: [{ type: 'update', headers: { mark } }] })),
     )
@@ -91,6 +71,7 @@ it.each([
     world.as(first, (node) => node.peers.next(peers))
     world.run(50)
     world.as(second, (node) => node.addPeer(peer))
+    world.run(50)
     world.as(1, (node) => rx.synced(node).subscribe(() => source.next(7)))
     world.run(500)
     expect(heard.values).toMatchObject([{ msg: 7 }])
@@ -98,22 +79,18 @@ it.each([
   }),
 )
 
-it('connects a caller only to the provider that it chooses, and passes a dead one', () =>
+it('passes a dead provider', () =>
   onBus((on, world) => {
     for (const pid of [2, 3, 4]) on(pid, offer)
-    const first = on(1, ask, 500).values[0]!.pid
-    expect(sessions(world)).toEqual([`1>${first}`, `${first}>1`])
-    world.run(3_000)
-    expect(sessions(world)).toEqual([])
+    const first = on(1, ask, 3_500).values[0]!.pid
     world.crash(first)
+    world.run(100)
     const { values, end } = on(1, (node) => ask(node, 30), 500)
     expect([values.length, end, new Set(values.map(({ pid }) => pid)).size]).toEqual([
       30,
       'complete',
       2,
     ])
-    world.run(20_000)
-    expect(sessions(world)).toEqual([])
   }))
 
 it('spreads the first calls of many callers over the providers', () => {
@@ -164,7 +141,6 @@ it('delivers the first messages of a topic, even if the publisher closes at once
         ),
       500,
     )
-    expect(sessions(world)).toEqual(['1>2', '2>1'])
     on(3, (node) => range(100, 100).pipe(rx.publish(node, News, 'a')), 0)
     world.as(3, (node) => void node.close())
     world.run(1_000)
@@ -174,12 +150,9 @@ it('delivers the first messages of a topic, even if the publisher closes at once
     expect(world.runUntil(() => isReady, 1_000)).toBe(true)
     on(1, (node) => of(7).pipe(rx.publish(node, News, 'a')))
     expect(late.values).toMatchObject([{ msg: 7 }])
-    world.as(2, () => heard.subscription?.unsubscribe())
-    world.run(20_000)
-    expect(sessions(world)).toEqual(['1>4', '4>1'])
   }))
 
-it('publishes a topic via the bus once, and reports what cannot leave', () =>
+it('publishes a topic via the bus once, without a session, and reports what cannot leave', () =>
   onBus((on, world, server) => {
     const [source, missed] = [new Subject(), [] as rx.Missed[]]
     const heard = ['ü.*', '>', 'other'].map((pattern, at) =>

@@ -46,18 +46,14 @@ describe.each<[string, Partial<SimulationOptions>]>([
   }
 
   /** @param body gets the messages that node 2 and the worker have heard */
-  function beside(
-    role: Role,
-    body: (world: World, heard: unknown[][]) => void,
-    bufBytes = 2 ** 26,
-  ) {
+  function beside(role: Role, body: (world: World, heard: unknown[][]) => void) {
     withBus({ isOnHosts: true, dialsEarly: true })
     cluster(
       (on, world) => {
         const ofWorker = world.as<unknown[]>(WORKER, ROLES[role])
         body(world, [on(2, (node) => rx.listen(node, AnyNews), 1_000).values, ofWorker])
       },
-      { connected: false, limits: { ...options.limits, bufBytes } },
+      { connected: false, ...options },
     )
   }
 
@@ -77,29 +73,27 @@ describe.each<[string, Partial<SimulationOptions>]>([
       }),
     )
 
-    it.each([0, 3_500, 9_000])('is false within 2.3 s if it has been paused for %i ms', (ms) =>
+    it.each([0, 3_500, 9_000])('depends only on the listeners after a pause of %i ms', (ms) =>
       beside(role, (world) => {
         publishAndWait(world, Other)
         world.pause(WORKER)
         world.run(ms)
-        const { isTrue, tookMs } = publishAndWait(world)
-        expect([isTrue, tookMs < 2_300]).toEqual([false, true])
+        expect(publishAndWait(world).isTrue).toBe(role !== 'listens')
       }),
     )
-
-    it('is false 4 s after it has paused in the middle of its handshakes', () =>
-      beside(role, (world) => {
-        world.at(world.nowMs + 1_500, keepBusy(world, 1_000))
-        const { isTrue, tookMs } = publishAndWait(world)
-        expect([isTrue, tookMs < 5_100]).toEqual([false, true])
-      }))
   })
 
-  it('a first wait is false after 15 s beside a worker that keeps sending, but is slower', () =>
-    beside('serves requests', (world) => {
-      keepBusy(world, 3_000, 1_000)
+  it('a first wait is false if a listener pauses in the middle of its handshakes', () =>
+    beside('listens', (world) => {
+      world.at(world.nowMs + 1_500, keepBusy(world, 1_000))
       const { isTrue, tookMs } = publishAndWait(world)
-      expect([isTrue, Math.floor(tookMs / 1_000)]).toEqual([false, 15])
+      expect([isTrue, tookMs < 10_000]).toEqual([false, true])
+    }))
+
+  it('a first wait is false beside a listener whose turns are too long for a handshake', () =>
+    beside('listens', (world) => {
+      keepBusy(world, 3_000, 1_000)
+      expect(publishAndWait(world).isTrue).toBe(false)
     }))
 
   describe('while a first wait goes on for a busy worker', () => {
@@ -170,24 +164,14 @@ describe.each<[string, Partial<SimulationOptions>]>([
         expect([publishAndWait(world).isTrue, ofWorker!.length]).toEqual([true, 2])
       }))
 
-    it('a first wait that times out ends the lookup, and is the only false one', () =>
-      beside('serves requests', (world) => {
-        keepBusy(world, 1_000)
-        const { values } = wait(world, 3_000, Other)
-        world.runUntil(() => values.length > 0, 4_000)
-        expect([values, world.node(1).stats().flow?.unheard]).toEqual([[false], 1])
-        const { isTrue, tookMs } = publishAndWait(world, Other)
-        expect([isTrue, tookMs < 20]).toEqual([true, true])
-      }))
-
-    it.each([1_000, 2_500])('the next wait is false if the first is dropped after %i ms', (ms) =>
-      beside('listens', (world) => {
+    it.each([1_000, 2_500])('the first messages arrive if their wait is dropped after %i ms', (ms) =>
+      beside('listens', (world, [, ofWorker]) => {
         keepBusy(world, 1_000)
         const { subscription } = wait(world, 30_000)
         world.run(ms)
         world.as(1, () => subscription!.unsubscribe())
         world.run(2_500 - ms)
-        expect(publishAndWait(world).isTrue).toBe(false)
+        expect([publishAndWait(world).isTrue, ofWorker!.length]).toEqual([true, 2])
       }),
     )
 
@@ -204,22 +188,6 @@ describe.each<[string, Partial<SimulationOptions>]>([
         world.run(15_000)
         expect([values, heard!.length]).toEqual([[true], 1])
       }))
-
-    it('a full buffer ends a prolonged lookup, and spares that of a later topic', () =>
-      beside(
-        'serves requests',
-        (world) => {
-          keepBusy(world, 1_000)
-          const first = wait(world, 30_000, AnyNews, 'x'.repeat(15_000))
-          world.run(2_500)
-          const second = wait(world, 30_000, Other, 'x'.repeat(6_000))
-          world.run(500)
-          world.as(1, (node) => rx.publishOne(node, Other, 'a', 2))
-          world.run(10_000)
-          expect([first.values, second.values]).toEqual([[false], [true]])
-        },
-        20_000,
-      ))
   })
 
   it.each(['uses no service or topic', 'serves requests'] as const)(
@@ -248,14 +216,14 @@ describe.each<[string, Partial<SimulationOptions>]>([
       }),
   )
 
-  it('a busy listener holds up the messages for the others for at most 2.3 s', () =>
+  it('a busy listener does not hold up the messages for the others', () =>
     beside('listens', (world, [heard]) => {
-      keepBusy(world, 1_000, 5)
+      world.pause(WORKER)
       world.as(1, (node) => {
         rx.publishOne(node, AnyNews, 'a', 1)
         see(rx.whenPublished(node, AnyNews))
       })
-      world.run(2_300)
+      world.run(100)
       expect(heard).toHaveLength(1)
     }))
 })

@@ -3,7 +3,7 @@ import { first, map, merge } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { World } from '../../../../src/testing.ts'
-import { News, type On, Work, cluster, upTo } from '../cluster.ts'
+import { type On, Work, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 
 /** Nodes 2 and 3 answer with their pid. */
@@ -25,20 +25,6 @@ it('after providers has emitted, a first burst leaves at once, and spreads', () 
     const { values } = on(1, (node) => merge(...upTo(6).map(() => call(node))), 180)
     expect(values.toSorted()).toEqual([2, 2, 2, 3, 3, 3])
   }))
-
-it.each([
-  ['just after a new definition', true, {}],
-  ['by key just after a new definition', true, { key: 'a' }],
-  ['without a roster', false, {}],
-])('a first call %s waits for unknown providers too', (_, hasRoster, choice) =>
-  run(hasRoster, (on, world) => {
-    on(2, (node) => rx.listen(node, News), 5)
-    const call = on(1, (node) => rx.request(node, rx.oneOf(choice), Work, 0), 180)
-    expect(call.end).toBe('open')
-    world.run(300)
-    expect(call.end).toBe('complete')
-  }),
-)
 
 it.each([true, false])(
   'a timeout in that wait blames no provider, and may be retried (roster: %s)',

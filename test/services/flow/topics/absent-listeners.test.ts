@@ -135,7 +135,7 @@ describe('a member that is lost in an outage of the bus', () => {
       world.restart(listener)
       startServer()
       world.run(5_000)
-      expect(sendFor(2_000)).toEqual([true])
+      expect(sendFor(2_000)).toEqual([false, true])
     }))
 })
 
@@ -154,13 +154,19 @@ it('a member that crashes long after an outage counts only for its grace period'
 describe('without a roster, a lost listener', () => {
   const FIXED_NODES = { hasRoster: false, pids: FIXED }
 
-  it('counts while the server is missing, and no longer', () =>
-    onBus(FIXED_NODES, ({ listener, sendFor, stopServer, startServer }) => {
-      stopServer()
+  it.each([
+    ['is down', true],
+    ['hangs', false],
+  ])('counts while the server %s, and until it has had time to reconnect', (_, isKnown) =>
+    onBus(FIXED_NODES, ({ world, listener, sendFor, stopServer, startServer }) => {
+      stopServer(isKnown)
       expect(sendFor(40_000)).toEqual([false])
       startServer(listener)
+      expect(sendFor(20_000)).toEqual([false])
+      world.run(3_000)
       expect(sendFor(2_000)).toEqual([true])
-    }))
+    }),
+  )
 
   it('does not count again while its successor connects', () =>
     onBus(FIXED_NODES, ({ world, listener, sendFor }) => {
@@ -169,14 +175,6 @@ describe('without a roster, a lost listener', () => {
       world.inject('delay 400ms 1-2')
       world.restart(listener)
       expect(sendFor(10_000)).toEqual([true])
-    }))
-
-  it('counts again once a hanging server is known to be missing', () =>
-    onBus(FIXED_NODES, ({ sendFor, stopServer }) => {
-      stopServer(false)
-      expect(sendFor(15_000)).toEqual([false, true])
-      stopServer()
-      expect(sendFor(5_000)).toEqual([false])
     }))
 })
 
@@ -274,11 +272,14 @@ describe('the first wait of a member', () => {
     expect(firstResults('pause', ms)).toEqual([false, true])
   })
 
-  it('is true if that listener has crashed or is forgotten, or follows another topic', () => {
-    const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
+  it('is true if that listener has crashed or is forgotten', () => {
     expect(firstResults('crash', 8_000)).toEqual([true, true])
     expect(firstResults('pause', 30_000)).toEqual([true, true])
-    expect(firstResults('pause', 15_000, Other)).toEqual([true, true])
+  })
+
+  it('is false beside any paused peer that has never named its listeners', () => {
+    const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
+    expect(firstResults('pause', 15_000, Other)).toEqual([false, true])
   })
 })
 

@@ -5,7 +5,6 @@ import { simulation } from '../../../../src/common/ports/stand-ins.ts'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
-import { onBus } from '../bus/on-bus.ts'
 import { AnyNews, News, Numbers, type On, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 
@@ -609,14 +608,4 @@ describe('without maxStallMs', () => {
       world.run(10_000)
       expect(warnings).toEqual([])
     }, OFF))
-
-  it('on a bus, the warning does not name the key', () =>
-    onBus((on, world) => {
-      const { count, stall, warnings } = tools(on, world)
-      on(1, (node) => node.deadLetters)
-      on(2, (node) => rx.listen(node, News))
-      count(200)
-      stall(2, 20_000)
-      expect(warnings).toEqual([expect.stringMatching(/of topic "news": pass a `missed` sink/)])
-    }))
 })

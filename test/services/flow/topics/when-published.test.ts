@@ -319,14 +319,6 @@ it('beside a lost listener, it still waits for the others', () =>
     expect([results, heard.values.length]).toEqual([[false], 2])
   }, STALLS))
 
-it('is false if the server of a bus has not heard the lookup', () =>
-  onBus((on, _, server) => {
-    follow(on, 2)
-    server.isDown = true
-    server.drops = () => true
-    expect(send(on, 1, 4_000, 5_000)).toEqual([false])
-  }))
-
 it('a burst of another topic in the same turn does not prolong the wait', () =>
   cluster((on, world) => {
     follow(on, 2)

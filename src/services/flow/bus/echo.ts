@@ -1,32 +1,33 @@
 /**
  * Checks this node's own NATS connection: every second it sends itself an empty message through the
- * server. While that echo is missing, other members' silence does not count against them.
+ * server. While that echo is missing, the silence of its peers does not count against them.
  */
-import { type Observable, Subject, defer, first } from 'rxjs'
+import { type SchedulerLike, type Subscription, interval } from 'rxjs'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Reception } from '../../../common/ports/bus-members.ts'
 import type { Bus } from '../../../common/ports/bus.ts'
-import { LOSS_MS, PING_MS, TICK_MS } from '../../../services/flow/tuning.ts'
+import { TICK_MS } from '../tuning.ts'
 
 /** This many missed echoes mean an outage. A single miss may only mean this process was busy. */
 const MISSED_ECHOES_MAX = 2
 
+/** Returns the bus subject that only one node can read, or with `all` the one for broadcasts. */
+export function memberSubjectOf(to: Pid | 'all'): string {
+  return `m.${to}`
+}
+
+/** The state of one node's connection to its NATS server. */
 export class Echo implements Reception {
   /** For how long echoes have been arriving, since the start or the last outage. */
   listenedMs = 0
-  readonly confirmed: Observable<unknown> = defer(() => {
-    this.#send()
-    // After an outage, wait one heartbeat interval, so that every reconnected member is heard.
-    return this.#heard.pipe(first(() => !this.#hadOutage || this.listenedMs > PING_MS))
-  })
   readonly #bus: Bus
   readonly #subject: string
-  readonly #heard = new Subject<void>()
   #unheardTicks = 0
   #hadOutage = false
 
-  constructor(bus: Bus, subject: string) {
+  constructor(bus: Bus, pid: Pid) {
     this.#bus = bus
-    this.#subject = subject
+    this.#subject = memberSubjectOf(pid)
   }
 
   get outage(): string | undefined {
@@ -38,14 +39,32 @@ export class Echo implements Reception {
     return this.#bus.outage !== undefined
   }
 
-  get explainsLoss(): boolean {
-    return this.outage !== undefined || (this.#hadOutage && this.listenedMs < LOSS_MS)
+  get sinceOutageMs(): number {
+    if (this.outage !== undefined) return 0
+    return this.#hadOutage ? this.listenedMs : Infinity
+  }
+
+  /**
+   * Sends and receives the echoes, until the result is unsubscribed. A `BusRoster` does both itself,
+   * because its own messages use the same subject.
+   */
+  start(scheduler: SchedulerLike): Subscription {
+    let wasSubscribed = false
+    const ticks = interval(TICK_MS, scheduler).subscribe(() => this.tick())
+    const unsubscribe = this.#bus.subscribe(this.#subject, {
+      message: () => this.heard(),
+      subscribed: () => {
+        if (wasSubscribed) this.noteOutage()
+        wasSubscribed = true
+      },
+    })
+    ticks.add(unsubscribe)
+    return ticks
   }
 
   /** Records an echo. Any of this node's own messages that the server delivers back counts. */
   heard(): void {
     this.#unheardTicks = 0
-    this.#heard.next()
   }
 
   noteOutage(): void {
@@ -57,11 +76,8 @@ export class Echo implements Reception {
   tick(): boolean {
     const wasHeard = this.#unheardTicks++ === 0
     if (wasHeard) this.listenedMs += TICK_MS
-    this.#send()
-    return wasHeard
-  }
-
-  #send(): void {
+    if (this.outage !== undefined) this.noteOutage()
     this.#bus.publish(this.#subject, new Uint8Array())
+    return wasHeard
   }
 }

@@ -1,5 +1,5 @@
-/** On a bus without a roster, the first wait of a topic hears from every running peer. */
-import { Subject, map, merge, retry } from 'rxjs'
+/** On a bus without a roster, a node's first wait hears from every running peer. */
+import { map, merge } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
@@ -73,11 +73,10 @@ describe.each([
       expect([resultOf(world, send(world)).isTrue, heard.length]).toEqual([true, 1])
     }))
 
-  it('reaches a listener with many patterns on a slow link, although the bus loses the question', () =>
-    onBus(options, (world, server) => {
+  it('reaches a listener with many patterns on a slow link', () =>
+    onBus(options, (world) => {
       for (const n of upTo(500)) world.as(2, (node) => see(rx.listen(node, Other, `room-${n}`)))
       const heard = listen(world, 2)
-      server.drops = () => true
       world.inject('bandwidth 50000 2>1')
       expect([resultOf(world, send(world)).isTrue, heard.length]).toEqual([true, 1])
     }))
@@ -146,7 +145,7 @@ describe.each([
       expect([counts(), results]).toEqual([[2, 2], [true]])
     }))
 
-  it('does not prolong a close beside a silent peer', () =>
+  it('is false at a close beside a silent peer, which still delivers to the others', () =>
     onBus(options, (world) => {
       const heard = listen(world, 3)
       world.pause(2)
@@ -156,7 +155,9 @@ describe.each([
         return see(node.closed)
       })
       world.run(800)
-      expect([results, heard.length, closed.end]).toEqual([[false], 1, 'complete'])
+      expect([results, heard.length]).toEqual([[false], 1])
+      world.run(5_000)
+      expect(closed.end).toBe('complete')
     }))
 
   it('keeps the order of the first messages of two topics beside a silent peer', () =>
@@ -219,80 +220,21 @@ it('the first waits of later topics do not prolong an earlier one', { tags: 'slo
   }),
 )
 
-describe('behind an idle link, whose records are outdated, the first wait', () => {
-  /** Node 2 listens to the subject of `send` only after its link has become idle. */
-  function outcome(former: typeof AnyNews, change: (world: World) => void, pauseMs: number) {
-    let result: unknown[] = []
-    onBus({ limits: { connect: 'lazy', idleMs: 1_000 } }, (world) => {
-      world.as(2, (node) => see(rx.listen(node, former, 'b')))
-      const topic = rx.defineTopic({ name: 'third', value: AnyNews.value })
-      // A listener uses the association. After a roll call alone, its records would not count.
-      const third = world.as(2, (node) => see(rx.listen(node, topic)))
-      expect(resultOf(world, send(world, topic)).isTrue).toBe(true)
-      world.as(2, () => third.subscription!.unsubscribe())
-      world.run(5_000)
-      change(world)
-      const heard = listen(world, 2)
-      world.pause(2)
-      world.at(world.nowMs + pauseMs, () => world.resume(2))
-      const { isTrue } = resultOf(world, send(world))
-      result = [isTrue, heard.length]
-    })
-    return result
-  }
-  function restart(world: World) {
-    world.crash(2)
-    world.restart(2)
-  }
-
-  describe.each([
-    ['the same process', () => {}],
-    ['a successor', restart],
-  ])('for a new pattern of %s', (_, change) => {
-    it('delivers the message', () => {
-      // The loss of a former listener is a doubt of its own.
-      expect(outcome(AnyNews, change, 50)).toEqual([change !== restart, 1])
-      expect(outcome(Other, change, 1_000)).toEqual([true, 1])
-    })
-
-    it('is false if the message has left by the former patterns', () => {
-      expect(outcome(AnyNews, change, 1_000)).toEqual([false, 0])
-    })
-  })
-})
-
-it('a lookup that waits for a silent peer gives up its room for the first messages of others', () =>
-  onBus({ limits: { bufBytes: 20_000 } }, (world) => {
-    const heard = [listen(world, 3), listen(world, 3, Other)]
-    const deadLetters = see(world.node(1).deadLetters).values
-    world.pause(2)
-    const results = send(world)
-    world.run(300)
-    for (const _ of upTo(30)) {
-      world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 'x'.repeat(1_000)))
-      world.run(10)
-    }
-    world.as(1, (node) => rx.publishOne(node, Other, 'a', 1))
-    world.run(500)
-    expect([results, heard.map(({ length }) => length), deadLetters]).toEqual([
-      [false],
-      [31, 1],
-      [],
-    ])
-  }))
-
-it('a publisher connects to the peers that do not listen only for a wait', () =>
-  onBus({ ...LAZY, peers: 5 }, (world) => {
-    listen(world, 2)
-    world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 1))
-    world.run(1_000)
-    expect(connectedPids(world)).toEqual([2])
-    expect([resultOf(world, send(world)).isTrue, connectedPids(world)]).toEqual([true, [2]])
+it.each([
+  ['the same process', () => {}],
+  ['a successor', (world: World) => world.inject('crash 2; restart 2')],
+])('a lazy node that has been quiet knows a new pattern of %s', (_, change) =>
+  onBus({ limits: { connect: 'lazy', idleMs: 1_000 } }, (world) => {
+    world.as(2, (node) => see(rx.listen(node, AnyNews, 'b')))
     expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
-    expect(connectedPids(world)).toEqual([2, 3, 4, 5])
-    world.run(90_000)
-    expect(connectedPids(world)).toEqual([2])
-  }))
+    world.run(5_000)
+    change(world)
+    const heard = listen(world, 2)
+    world.pause(2)
+    world.at(world.nowMs + 1_000, () => world.resume(2))
+    expect([resultOf(world, send(world)).isTrue, heard.length]).toEqual([true, 1])
+  }),
+)
 
 it(
   'the first wait among 1,000 lazy peers takes no longer, and 21 frames each',
@@ -313,169 +255,7 @@ it(
   },
 )
 
-describe.each([
-  ['eager', {}],
-  ['lazy', LAZY],
-])('with %s sessions, two nodes that have met only in a roll call', (_, options) => {
-  const Third = rx.defineTopic({ name: 'third', value: AnyNews.value })
-  const Echo = rx.defineRequest({ name: 'echo', request: AnyNews.value, reply: AnyNews.value })
-
-  /** Node 2 listens to the topic of node 1. Node 3 has only a service and another topic. */
-  function afterRollCall(body: (world: World, server: ReturnType<typeof withBus>) => void) {
-    onBus(options, (world, server) => {
-      listen(world, 2)
-      listen(world, 3, Other)
-      world.as(3, (node) => see(rx.handle(node, Echo, ({ msg }) => msg, { offer: true })))
-      expect(resultOf(world, send(world)).isTrue).toBe(true)
-      world.run(100)
-      body(world, server)
-    })
-  }
-
-  describe.each([
-    [1, 3],
-    [3, 1],
-  ])('do not let a pause of node %i delay', (paused, running) => {
-    it('a ready callback or a job of the other', () =>
-      afterRollCall((world) => {
-        world.pause(paused)
-        const events: string[] = []
-        world.as(running, (node) => {
-          see(rx.listen(node, Third, '>', { ready: () => events.push('ready') }))
-          see(rx.onOneNode(node, 'job', () => [events.push('job')]))
-        })
-        world.run(1_500)
-        expect(events).toEqual(['ready', 'job'])
-      }))
-
-    it('the close of the other', () =>
-      afterRollCall((world) => {
-        world.pause(paused)
-        const closed = world.as(running, (node) => {
-          void node.close()
-          return see(node.closed)
-        })
-        world.run(300)
-        expect(closed.end).toBe('complete')
-      }))
-  })
-
-  it.each([
-    [1, 3],
-    [3, 1],
-  ])('still get from node %i to a new listener on node %i', (from, to) =>
-    afterRollCall((world) => {
-      const values = new Subject<number>()
-      world.as(from, (node) => see(values.pipe(rx.publish(node, Third, 'a'))))
-      world.run(1_000)
-      const heard = listen(world, to, Third)
-      world.as(from, () => values.next(7))
-      world.run(10)
-      expect(heard).toMatchObject([{ msg: 7 }])
-    }),
-  )
-
-  it('still get the topic of that wait to a new listener', () =>
-    afterRollCall((world) => {
-      const heard = listen(world, 3)
-      world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 7))
-      world.run(10)
-      expect(heard).toMatchObject([{ msg: 7 }])
-    }))
-
-  it('report no gap of a publisher that had crashed before the listener began', () =>
-    afterRollCall((world) => {
-      world.crash(1)
-      world.run(10_000)
-      const gaps: unknown[] = []
-      world.as(3, (node) => see(rx.listen(node, AnyNews, '>', { missed: (gap) => gaps.push(gap) })))
-      world.restart(1)
-      expect([resultOf(world, send(world)).isTrue, gaps]).toEqual([true, []])
-    }))
-
-  describe('do not go by the patterns from before their rest', () => {
-    /** Node 3 listens to `Third` during a further roll call, and then changes that. */
-    function afterChange(pattern: string, body: (world: World, stop: () => void) => void) {
-      afterRollCall((world) => {
-        const { subscription } = world.as(3, (node) => see(rx.listen(node, Third, pattern)))
-        const fourth = rx.defineTopic({ name: 'fourth', value: AnyNews.value })
-        expect(resultOf(world, send(world, fourth)).isTrue).toBe(true)
-        body(world, () => world.as(3, () => subscription!.unsubscribe()))
-      })
-    }
-
-    function sendDuringTurn(world: World) {
-      world.pause(3)
-      world.at(world.nowMs + 600, () => world.resume(3))
-      return resultOf(world, send(world, Third)).isTrue
-    }
-
-    it('if one was added', () =>
-      afterChange('b', (world) => {
-        const heard = listen(world, 3, Third)
-        expect([sendDuringTurn(world), heard.length]).toEqual([true, 1])
-      }))
-
-    it('if the only one was removed', () =>
-      afterChange('>', (world, stop) => {
-        stop()
-        world.run(100)
-        expect([sendDuringTurn(world), world.node(1).stats().flow?.unheard]).toEqual([true, 2])
-      }))
-  })
-
-  it.each([
-    [1, 3],
-    [3, 1],
-  ])('let node %i remove node %i, and add it again', (pid, other) =>
-    afterRollCall((world) => {
-      const peer = world.node(pid).peers.value.get(other)!
-      world.as(pid, (node) => void node.removePeer(other))
-      world.run(100)
-      world.as(pid, (node) => void node.addPeer(peer))
-      world.run(4_000)
-      // As after any earlier contact, node 1 learns only from its next call that it was removed.
-      const call = (node: rx.ClusterNode) => rx.request(node, rx.oneOf(), Echo, 7).pipe(retry(1))
-      const replies = world.as(1, (node) => see(call(node))).values
-      world.run(1_000)
-      expect(replies).toMatchObject([{ msg: 7 }])
-    }),
-  )
-
-  it('still call each other', () =>
-    afterRollCall((world) => {
-      const replies = world.as(1, (node) => see(rx.request(node, rx.oneOf(), Echo, 7))).values
-      world.run(300)
-      expect(replies).toMatchObject([{ msg: 7 }])
-    }))
-
-  it('answer a further roll call, and then rest again', () =>
-    afterRollCall((world) => {
-      const { isTrue, tookMs } = resultOf(world, send(world, Third))
-      expect([isTrue, tookMs < 300]).toEqual([true, true])
-      world.pause(1)
-      let isReady = false
-      world.as(3, (node) => see(rx.listen(node, Other, 'b', { ready: () => (isReady = true) })))
-      world.run(300)
-      expect(isReady).toBe(true)
-    }))
-
-  it.each(['before', 'after'])(
-    'stay awake for a listener that the bus does not name, and that has begun %s the roll call',
-    (when) =>
-      afterRollCall((world, server) => {
-        server.drops = () => true
-        const topic = when === 'before' ? Other : Third
-        const heard = listen(world, 3, topic)
-        const first = resultOf(world, send(world, topic)).isTrue
-        world.run(100)
-        const second = resultOf(world, send(world, topic)).isTrue
-        expect([first, second, heard.length]).toEqual([true, true, 2])
-      }),
-  )
-})
-
-it('without a roll call, a node that was called stays awake for the successor of its caller', () =>
+it('a node that was called reaches a listener in the successor of its caller', () =>
   onBus({}, (world) => {
     const Echo = rx.defineRequest({ name: 'echo', request: AnyNews.value, reply: AnyNews.value })
     world.as(1, (node) => see(rx.handle(node, Echo, ({ msg }) => msg, { offer: true })))
