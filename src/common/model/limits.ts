@@ -81,9 +81,8 @@ export interface Limits {
   readonly topicBufBytes?: number | undefined
   /**
    * How long a process may stall or be cut off without losing topic messages, Socket.IO broadcasts
-   * or NestJS events, in milliseconds. Set it on both the sending and the receiving node. On NATS,
-   * it works only with `joinCluster`, and does not cover topics with `via: 'bus'`. Default: 0, with
-   * which nothing is kept for a lost peer.
+   * or NestJS events, in milliseconds. Set it on both the sending and the receiving node. It does
+   * not cover topics with `via: 'bus'`. Default: 0, with which nothing is kept for a lost peer.
    */
   readonly maxStallMs?: number | undefined
   /**

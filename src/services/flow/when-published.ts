@@ -35,20 +35,14 @@ import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
  * | It crashes, on NATS | For 5 s | Until it leaves `peers` |
  * | It pauses or is cut off, or its host vanishes | For 8 to 11 s | Until it leaves `peers` |
  * | This node is cut off from all others, on TLS or ZeroMQ | For 8 to 11 s | Until this node is back, or `maxStallMs` has passed |
- * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until this node is back | The same |
+ * | NATS is down | Until the listeners are back, or for 21 s after this node is | The same |
  *
  * After that, calls are true although the listener lacks the messages. But while `maxStallMs` keeps
  * the messages, calls stay false if the listener has a fixed pid, or if this node reaches no peer.
- * With `createNode` on NATS, that option has no effect, and a hanging server counts as down only
- * after about 10 s.
  *
- * A silent peer that may listen makes the first call of a topic false, or on direct connections the
- * first calls of this node. A listener does not count if this node has never met its node, has
- * forgotten it before the topic's first message, or was out of reach when it subscribed.
- *
- * With `createNode` on NATS, the first call of a topic asks every peer. It is false if a peer sends
- * nothing within 2 s of the topic's first message, falls silent for 4 s, or has not answered after
- * 15 s.
+ * A silent peer that may listen makes the first calls of this node false. A listener does not count
+ * if this node has never met its node, has forgotten it before this node's first message, or was
+ * out of reach when it subscribed.
  *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`

@@ -45,8 +45,8 @@ export class Farewells {
    */
   readonly #awaited = new Map<Incarnation, { readonly pid: Pid; readonly wait: Subscription }>()
   /**
-   * The received `farewell` messages, keyed by sender. On NATS, one can arrive before its sender's
-   * presence entry is removed.
+   * The received `farewell` messages, keyed by sender. One can arrive before subscribers have seen
+   * its sender's presence entry leave.
    */
   readonly #said = new Map<Incarnation, Farewell>()
   readonly #host: Host

@@ -47,10 +47,7 @@ export class Balancer {
     this.offers.set(record.owner.pid, new Offer(record, this.#environment.random() - 1))
   }
 
-  /**
-   * Removes an offer, unless it was already replaced. After lost messages on NATS, the replacement
-   * arrives before the removal.
-   */
+  /** Removes an offer, unless it was already replaced. */
   remove({ owner, ref }: DirectoryRecord): void {
     const offer = this.offers.get(owner.pid)
     if (offer?.record.ref !== ref || offer.record.owner.incarnation !== owner.incarnation) return
