@@ -207,3 +207,25 @@ it('without the key, the log names the silent node', () =>
     },
     { maxStallMs: 0 },
   ))
+
+it.each([
+  ['its only service', false, 5_000],
+  ['one of its two services', true, 2_500],
+])("a client's first events reach %s, whose process is busy", (_, hasOther, busyMs) =>
+  run(
+    async ({ world, logged, serve, emit }) => {
+      const heard = await serve(2)
+      if (hasOther) {
+        const other = world.as(3, (node) => new ClusterServer({ node, service: 'stock' }))
+        other.addHandler('sale', async () => {}, true)
+        world.as(3, () => other.listen(() => {}))
+      }
+      world.pause(2)
+      await emit(busyMs / 500, 500)
+      world.resume(2)
+      await world.sleep(1_000)
+      expect([heard, logged]).toEqual([upTo(busyMs / 500), []])
+    },
+    { maxStallMs: 0 },
+  ),
+)
