@@ -27,11 +27,6 @@ export function covers(tokens: readonly string[], subject: string): boolean {
   return tokens.every((token, at) => token === '>' || token === others[at] || token === '*')
 }
 
-/** Returns whether `pattern` matches every subject that the pattern `other` matches. */
-export function includesPattern(pattern: string, other: string): boolean {
-  return covers(pattern.split('.'), other) && (pattern.endsWith('>') || !other.endsWith('>'))
-}
-
 class TrieNode<T> {
   readonly children = new Map<string, TrieNode<T>>()
   /** How often each item was added with the pattern that ends here. */

@@ -2,6 +2,7 @@
 import 'reflect-metadata'
 import { execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect, promisify } from 'node:util'
 import * as rx from 'rx-cluster'
 import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
@@ -46,10 +47,11 @@ withNats('instances on NATS', { timeout: 90_000 }, () => {
     await eventually(() => expect(heard.messages).toEqual([1]))
     await nats.kill()
     await send(2)
-    await eventually(() => expect(missed).toHaveBeenCalled())
+    await sleep(12_000)
     await send(3)
     await nats.start()
     await eventually(() => expect(heard).toEqual({ messages: [1, 2, 3], events: [1, 2, 3] }))
+    expect(missed).not.toHaveBeenCalled()
   })
 
   it.each([

@@ -143,8 +143,8 @@ withNats('the NATS guide', () => {
     ]
     two.inbox.subscribe()
     await deliver(one, 2, 'private')
-    for (const subject of ['n.2', 'n.3']) transport.bus!(one).publish(subject, Buffer.from('page'))
-    await eventually(() => expect(seen).toEqual(['rxc.orders.1.3.n.3']))
+    for (const subject of ['m.2', 'm.3']) transport.bus!(one).publish(subject, Buffer.from('page'))
+    await eventually(() => expect(seen).toEqual(['rxc.orders.1.3.m.3']))
   })
 
   it('lets no node claim another pid than that of its user', async () => {

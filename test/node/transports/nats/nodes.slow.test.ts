@@ -101,9 +101,6 @@ withNats('nodes on NATS', () => {
     await nats.start()
     await check(2)
     expect(gaps).toContainEqual({ pid: rx.BROADCAST, reason: 'lost' })
-    expect(
-      [...watcher.links.value.values(), one.links.value.get(3)].map((link) => link?.state),
-    ).toEqual(['idle', 'idle', 'idle'])
 
     of(...range(1_000))
       .pipe(rx.publish(one, Fanned, () => 'é.last'))

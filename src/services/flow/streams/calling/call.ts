@@ -60,8 +60,6 @@ export class Call {
   readonly context: Context
   /** The encoded request. Released when the first value arrives. */
   request: EncodedMessage | undefined
-  /** The call's sequence number on this node, starting at 1. Only the router sets it. */
-  serial = 0
   /** The association with the current provider. `id` identifies the call to that provider. */
   association: Association | undefined
   id = 0
