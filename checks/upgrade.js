@@ -2,12 +2,13 @@
 import { join } from 'node:path'
 import { readOptions } from '../harness/options.js'
 import { KEEP, runCheck } from './steps.js'
-import { upgradeInstancesOnNats, upgradeJoinedCluster } from './upgrade/joined-cluster.js'
+import { upgradeInstancesOnNats } from './upgrade/full-stop.js'
+import { upgradeJoinedCluster } from './upgrade/joined-cluster.js'
+import { meetOlderNodes } from './upgrade/older-peer.js'
 import { checkPrograms } from './upgrade/programs.js'
 import { PREVIOUS_RELEASE, THIS_BUILD, buildRelease } from './upgrade/releases.js'
 import { compileSamples } from './upgrade/samples.js'
 import { CLIENT, REPLICAS, StoreCluster } from './upgrade/store-cluster.js'
-import { TRANSPORTS } from './upgrade/transports.js'
 
 /**
  * Replaces every process by this build, and then by the release again.
@@ -17,7 +18,9 @@ import { TRANSPORTS } from './upgrade/transports.js'
  * @param {string} transport
  */
 async function upgradeUnderTraffic(cluster, release, transport) {
-  await cluster.open(release, { transport, hasTraffic: true })
+  // On NATS, services, topics and presence do not work between the builds.
+  const trafficFile = transport === 'nats' ? 'envelopes.js' : 'traffic.js'
+  await cluster.open(release, { transport, trafficFile })
   await cluster.exchange()
   for (const build of [THIS_BUILD, release]) {
     for (const pid of [1, CLIENT, 2, 3]) {
@@ -50,17 +53,23 @@ const withStore = (run) => async (check, release, folder) => {
   }
 }
 
-const UNDER_TRAFFIC = Object.fromEntries(
-  Object.keys(TRANSPORTS).map((name) => [
-    name,
-    withStore((cluster, release) => upgradeUnderTraffic(cluster, release, name)),
-  ]),
-)
+/** @type {(transport: string) => Upgrade} */
+const underTraffic = (transport) =>
+  withStore((cluster, release) => upgradeUnderTraffic(cluster, release, transport))
+
+/** @type {Upgrade} */
+async function upgradeNodesOnNats(check, release, folder) {
+  const rolled = await underTraffic('nats')(check, release, folder)
+  const reported = await meetOlderNodes(check, release, join(folder, 'older-peer'))
+  return `${rolled}; ${reported}`
+}
 
 /** @type {Record<string, Upgrade>} */
 const UPGRADES = {
   'joined-nats': (_, release) => upgradeInstancesOnNats(release),
-  ...UNDER_TRAFFIC,
+  zeromq: underTraffic('zeromq'),
+  tls: underTraffic('tls'),
+  nats: upgradeNodesOnNats,
   rollback: withStore(upgradeAndReturn),
   'joined-zeromq': (_, release) => upgradeJoinedCluster(release, 'tcp'),
   'joined-tls': (_, release) => upgradeJoinedCluster(release, 'tls'),
@@ -76,10 +85,16 @@ Builds ${PREVIOUS_RELEASE} from the git history. Moves three store processes and
 build, one at a time, under writes and with keys, and rolls them back. No acknowledged write may be
 lost, and no watch may have a gap.
 
-This runs on ZeroMQ, TLS and NATS. Every pair of replicas also exchanges requests, refusals, streams,
-topics, retained maps, presence and NestJS calls. No process may report a malformed packet or message.
-A cluster of joinCluster is also replaced and rolled back on each transport. No call may fail, and its
-job may never run twice.
+This runs on ZeroMQ, TLS and NATS. No process may report a malformed packet or message, or an older
+release. On ZeroMQ and TLS, every pair of replicas also exchanges requests, refusals, streams, topics,
+retained maps, presence and NestJS calls. On NATS, they exchange envelopes and requests by pid.
+
+A cluster of joinCluster is also replaced and rolled back: one instance at a time on ZeroMQ and TLS,
+and with a full stop on NATS. No call may fail, and its job may never run twice.
+
+On NATS, joinCluster must refuse to join the release. A node with topics must report an older peer by
+pid, and confirm no message until that peer has closed. The peer is a node of createNode, an instance
+that was paused, or one that starts late. A dashboard of the release must not count.
 
 Then compiles the examples and the typed samples of that release against this build, and runs the examples.
 
