@@ -24,6 +24,8 @@ export class Echo implements Reception {
   readonly #subject: string
   #unheardTicks = 0
   #hadOutage = false
+  /** Whether `start` has yet to hear from the server, which may have been hanging for long. */
+  #isUnproven = false
 
   constructor(bus: Bus, pid: Pid) {
     this.#bus = bus
@@ -40,22 +42,31 @@ export class Echo implements Reception {
   }
 
   get sinceOutageMs(): number {
-    if (this.outage !== undefined) return 0
+    if (this.outage !== undefined || this.#isUnproven) return 0
     return this.#hadOutage ? this.listenedMs : Infinity
   }
 
   /**
    * Sends and receives the echoes, until the result is unsubscribed. A `BusRoster` does both itself,
    * because its own messages use the same subject.
+   *
+   * @param onProven called when the first echo arrives
    */
-  start(scheduler: SchedulerLike): Subscription {
+  start(scheduler: SchedulerLike, onProven: () => void): Subscription {
     let wasSubscribed = false
+    this.#isUnproven = true
     const ticks = interval(TICK_MS, scheduler).subscribe(() => this.tick())
     const unsubscribe = this.#bus.subscribe(this.#subject, {
-      message: () => this.heard(),
+      message: () => {
+        this.heard()
+        if (!this.#isUnproven) return
+        this.#isUnproven = false
+        onProven()
+      },
       subscribed: () => {
         if (wasSubscribed) this.noteOutage()
         wasSubscribed = true
+        this.#send()
       },
     })
     ticks.add(unsubscribe)
@@ -77,7 +88,11 @@ export class Echo implements Reception {
     const wasHeard = this.#unheardTicks++ === 0
     if (wasHeard) this.listenedMs += TICK_MS
     if (this.outage !== undefined) this.noteOutage()
-    this.#bus.publish(this.#subject, new Uint8Array())
+    this.#send()
     return wasHeard
+  }
+
+  #send(): void {
+    this.#bus.publish(this.#subject, new Uint8Array())
   }
 }

@@ -2,10 +2,14 @@
  * Detects peers on NATS that run 0.16.0. They announce their services and presence on the bus, where
  * this node does not read them. So both sides would run every job, and look healthy.
  */
+import { noop } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { FEATURE } from '../association/packet.ts'
+
+/** The bus subjects on which only older peers publish. Their messages are not read. */
+const OLDER_SUBJECTS = ['d.>', 'q.>']
 
 /** The upgrade step that every report of an older peer names. */
 export const FULL_STOP =
@@ -32,6 +36,10 @@ export class OlderPeers {
     if (this.#isWatching) return
     this.#isWatching = true
     for (const pid of this.#pids) this.#warn(pid)
+    // An older peer does not dial this node when it begins to use services, so this node dials it.
+    const { bus, peers, lifetime } = this.#mesh
+    const handler = { message: (pid: Pid) => peers.get(pid)?.probe(), subscribed: noop }
+    for (const subject of OLDER_SUBJECTS) lifetime.add(bus?.subscribe(subject, handler))
   }
 
   /** Checks the features in a peer's first `mark` message. */

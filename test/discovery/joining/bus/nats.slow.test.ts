@@ -171,6 +171,7 @@ withNats('instances on NATS', { timeout: 90_000 }, () => {
     await firstValueFrom(rx.synced(node))
     expect(await io!.fetchSockets()).toEqual([])
     await nats.kill()
+    await eventually(() => expect(node.links.value.get(other.pid)?.state).toBe('down'))
     await expect(firstValueFrom(client.send('count', 1))).rejects.toMatchObject(failure('NOT_SERVED', /NATS/))
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
     onTestFinished(() => warn.mockRestore())

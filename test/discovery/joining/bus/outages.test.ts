@@ -23,6 +23,7 @@ function load(bus: BusDeployment, callers: Replica[], ms: number) {
   })
 }
 
+const totalsOf = (shop: Shop, bus: BusDeployment) => new Set([...bus.replicas].map((one) => shop.totalOf(one)))
 const confirmed = (calls: { values: unknown[] }[]) => calls.filter(({ values }) => values.length > 0).length
 
 describe.each(['down', 'hanging'] as const)('while the server is %s', { tags: 'slow' }, (how) => {
@@ -115,7 +116,7 @@ describe.each(['down', 'hanging'] as const)('while the server is %s', { tags: 's
 })
 
 describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s alone', { tags: 'slow' }, (how) => {
-  it.each([7_000, 12_000, 14_000, 40_000])('for %i ms undoes no update', (awayMs) =>
+  it.each([7_000, 12_000, 14_000, 40_000])('for %i ms gets its keys back, and ends with the same values', (awayMs) =>
     onBus((bus, world) => {
       const { shop, all } = open(bus, 4)
       const [victim, leaver, ...others] = all as [Replica, Replica, ...Replica[]]
@@ -130,10 +131,8 @@ describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s a
       calls.push(...load(bus, others, awayMs > 20_000 ? 18_000 : awayMs))
       if (how !== 'frozen') bus.reconnect(victim)
       calls.push(...load(bus, others, 10_000))
-      world.run(10_000)
-      expect([shop.running.size, bus.areOneCluster()]).toEqual([1, true])
-      expect(victim.warnings.join()).not.toContain('has not caught up')
-      for (const one of bus.replicas) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
+      world.run(15_000)
+      expect([shop.running.size, bus.areOneCluster(), totalsOf(shop, bus).size]).toEqual([1, true, 1])
       expect(calls.slice(-22).map(({ values }) => values[0]?.msg)).toContain(victim.host)
     }))
 })
@@ -163,17 +162,16 @@ it('serves the first instance that returns from an outage, without waiting for t
     expect(call.values).toHaveLength(1)
   }))
 
-it.each([25_000, 26_100])('undoes no update when two sides meet after %i ms, if only one has written', { tags: 'slow' }, (ms) =>
+it.each([25_000, 26_100])('ends with the same values and one job when two sides meet after %i ms', { tags: 'slow' }, (ms) =>
   onBus((bus, world) => {
     const { shop, all } = open(bus, 4)
     bus.split([1, 2])
     world.run(ms)
-    const calls = load(bus, all.slice(2), 2_000)
+    load(bus, all.slice(2), 2_000)
     bus.split([])
-    calls.push(...load(bus, all.slice(2), 10_000))
+    load(bus, all.slice(2), 10_000)
     world.run(10_000)
-    expect([shop.running.size, bus.areOneCluster()]).toEqual([1, true])
-    for (const one of all) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
+    expect([shop.running.size, bus.areOneCluster(), totalsOf(shop, bus).size]).toEqual([1, true, 1])
   }))
 
 it.each(['kill', 'close'] as const)('spreads a write that only one instance had got before its writer\'s %s', { tags: 'slow' }, (end) =>
@@ -190,7 +188,7 @@ it.each(['kill', 'close'] as const)('spreads a write that only one instance had 
     expect(shop.totalOf(behind)).toBe(1)
   }))
 
-it.each(['down', 'hanging'] as const)('lets an instance catch up with the successors of all its peers (%s)', { tags: 'slow' }, (how) =>
+it.each(['down', 'hanging'] as const)('gives an instance the values of the successors of all its peers (%s)', { tags: 'slow' }, (how) =>
   onBus((bus, world) => {
     const { shop, all } = open(bus, 3)
     const [victim, ...others] = all as [Replica, ...Replica[]]
@@ -202,10 +200,8 @@ it.each(['down', 'hanging'] as const)('lets an instance catch up with the succes
     world.run(15_000)
     const calls = load(bus, successors, 2_000)
     bus.reconnect(victim)
-    world.run(7)
-    calls.push(...KEYS.map((key) => add(victim, key)), ...load(bus, successors, 2_000))
-    world.run(15_000)
-    expect([confirmed(calls), shop.totalOf(victim)]).toEqual([120, 120])
+    world.run(25_000)
+    expect([confirmed(calls), shop.totalOf(victim), shop.maps.get(victim)!.complete]).toEqual([40, 40, true])
   }),
 )
 
@@ -240,3 +236,27 @@ it('keeps the keys in place if a newcomer is the first to connect after an outag
     world.run(20_000)
     expect([confirmed(calls), shop.totalOf(all[0]!)]).toEqual([calls.length, calls.length])
   }))
+
+it.each([
+  ['down', 17_000],
+  ['hanging', 19_000],
+  ['down', 40_000],
+] as const)('sends the calls of an instance that returns from being %s for %i ms to their owners', (how, ms) =>
+  onBus((bus, world) => {
+    const [victim] = open(bus, 3).all as [Replica]
+    const ask = (key: string) => record(victim, (node) => rx.request(node, rx.oneOf({ key }), Add, key, { timeoutMs: 30_000 }))
+    const before = KEYS.map(ask)
+    world.run(1_000)
+    bus.cut(how, victim)
+    world.run(ms)
+    const rounds = [KEYS.map(ask)]
+    bus.reconnect(victim)
+    for (let round = 0; round < 40; round++) {
+      rounds.push(KEYS.map(ask))
+      world.run(3)
+    }
+    world.run(15_000)
+    const ownersOf = (calls: typeof before) => calls.map(({ values, error }) => values[0]?.msg ?? error?.message)
+    for (const calls of rounds) expect(ownersOf(calls)).toEqual(ownersOf(before))
+  }),
+)

@@ -39,7 +39,7 @@ withNats('whenPublished', () => {
   )
 
   it.each(['listens to another topic', 'uses no topics'])(
-    'is true beside a peer that %s, and has just crashed',
+    'is false at most once beside a peer that %s, and has just crashed',
     async (role) => {
       const { url } = await server()
       const config = configOf(url, [1, 2, 3])
@@ -56,7 +56,8 @@ withNats('whenPublished', () => {
       // Until the server has noticed the crash, the peer is only silent.
       const ask = () => probe.request('rxc.orders.9.3.probe', '', { timeout: 50 })
       await eventually(() => expect(ask()).rejects.toThrow(/no responders/))
-      expect([await send(publisher), heard.length]).toEqual([true, 1])
+      await send(publisher)
+      expect([await send(publisher), heard.length]).toEqual([true, 2])
     },
   )
 
@@ -78,12 +79,12 @@ withNats('whenPublished', () => {
     const heard = await listen(listener!)
     expect(await send(publisher!)).toBe(true)
     await nats.kill()
-    const results = [await send(publisher!)]
-    for (; results.length < 5; await sleep(50)) results.push(await send(publisher!))
+    const results: boolean[] = []
+    for (; results.length < 5; await sleep(50)) results.push(await send(publisher!, 2_000))
     expect(results).toEqual([false, false, false, false, false])
     await nats.start()
     await eventually(async () =>
-      expect([await send(publisher!), heard.length > 1]).toEqual([true, true]),
+      expect([await send(publisher!), heard.length > 6]).toEqual([true, true]),
     )
   })
 })

@@ -169,6 +169,14 @@ it('publishes a topic via the bus once, without a session, and reports what cann
     expect(missed).toEqual([{ pid: rx.BROADCAST, reason: 'lost' }])
   }))
 
+it('keeps no session with a node that uses only a bus topic, beside a node with services', () =>
+  onBus((on, world) => {
+    const heard = on(2, (node) => rx.listen(node, Fanned))
+    on(1, offer)
+    on(1, (node) => of(1).pipe(rx.publish(node, Fanned, 'a')), 10_000)
+    expect([heard.values.length, sessions(world), world.node(2).stats().flow?.heard]).toEqual([1, [], 1])
+  }))
+
 it('without a bus, keeps the users of the directory connected, and no others', () =>
   cluster(
     (on, world) => {

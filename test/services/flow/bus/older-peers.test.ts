@@ -56,6 +56,23 @@ it('reports an older peer only once this node depends on the directory', () => {
   expect(warnings).toHaveLength(1)
 })
 
+it('reports an older peer that begins to use services later, and dials nobody', () => {
+  const warnings = collectWarnings()
+  withBus()
+  cluster((on, world) => {
+    on(1, (node) => rx.listen(node, News), 2_000)
+    makeOlder(world)
+    const { mesh } = flowOf('test', world.node(3))
+    world.as(3, () => mesh.listen())
+    world.run(2_000)
+    expect(problemsOf(world)).toEqual([])
+    world.as(3, () => mesh.bus!.publish('q.offer.work', new Uint8Array()))
+    world.run(100)
+    expect(problemsOf(world)).toMatchObject([{ pids: [3] }])
+  })
+  expect(warnings).toHaveLength(1)
+})
+
 it('reports nothing without a bus', () =>
   cluster((on, world) => {
     makeOlder(world)

@@ -2,9 +2,12 @@
 import { NEVER, finalize, interval, of, take } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
 import { News, type On, Online, Work, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
+
+const Counts = rx.defineTopic({ name: 'counts', value: News.value, retain: 1 })
 
 describe.each([
   ['is down, with a roster', true, true, {}],
@@ -12,15 +15,15 @@ describe.each([
   ['hangs, without a roster', false, false, {}],
   ['hangs, with lazy sessions', false, false, { connect: 'lazy', idleMs: 2_000 }],
 ] as const)('while the server %s', (_, hasRoster, isKnown, limits) => {
-  /** `outage` stops the server, runs `during`, and starts the server after `ms`. */
-  type Outage = (ms: number, during?: () => void) => void
+  /** `outage` stops the server, runs `during`, starts the server after `ms`, and runs `after`. */
+  type Outage = (ms: number, during?: () => void, after?: () => void, restMs?: number) => void
 
   function run(body: (on: On, world: World, outage: Outage) => void) {
     const server = withBus({ hasRoster, isOnHosts: true })
     cluster(
       (on, world) => {
         world.run(1_000)
-        body(on, world, (ms, during) => {
+        body(on, world, (ms, during, after, restMs = 15_000) => {
           Object.assign(server, { isDown: isKnown, drops: () => true })
           world.partition([1], [2], [3])
           const endMs = world.nowMs + ms
@@ -29,7 +32,8 @@ describe.each([
           Object.assign(server, { isDown: false, drops: () => false })
           world.heal()
           for (const pid of world.pids.filter((one) => world.alive(one))) world.as(pid, () => server.reconnect(pid))
-          world.run(15_000)
+          after?.()
+          world.run(restMs)
         })
       },
       { limits: limits as SimulationOptions['limits'] },
@@ -62,21 +66,24 @@ describe.each([
     }),
   )
 
-  it('a call that fails meanwhile does not start afterwards', () =>
+  it.each([7_000, 30_000])('for %i ms, a call that fails meanwhile does not start afterwards', (ms) =>
     run((on, _world, outage) => {
       const started: number[] = []
       on(2, (node) => rx.handle(node, Work, ({ msg }) => started.push(msg), { offer: true }))
-      const call = (value: number) => on(1, (node) => rx.request(node, rx.oneOf(), Work, value), 500)
+      const call = (value: number) => on(1, (node) => rx.request(node, rx.oneOf(), Work, value, { timeoutMs: 1_000 }), 500)
       call(1)
-      outage(30_000, () => call(2))
+      outage(ms, () => call(2))
       call(3)
       expect(started).toEqual([1, 3])
     }))
 
-  it("a node's first messages wait for their listeners", () =>
+  it.each([0, 20_000])("a node's first messages, published after %i ms, wait for their listeners", (ms) =>
     run((on, world, outage) => {
       const heard = on(2, (node) => rx.listen(node, News), 500)
-      outage(40_000, () => world.as(1, (node) => rx.publishOne(node, News, 'a', 1)))
+      outage(40_000, () => {
+        world.run(ms)
+        world.as(1, (node) => rx.publishOne(node, News, 'a', 1))
+      })
       expect(heard.values).toMatchObject([{ msg: 1 }])
     }))
 
@@ -90,10 +97,13 @@ describe.each([
       expect(readyMs - startMs).toBeGreaterThanOrEqual(20_000)
     }))
 
-  it('a new job waits, and then starts on one node', () =>
+  it.each([0, 20_000])('a job that is new after %i ms waits, and then starts on one node', (ms) =>
     run((on, world, outage) => {
       let events: string[] = []
-      outage(30_000, () => (events = candidates(on, world)))
+      outage(30_000, () => {
+        world.run(ms)
+        events = candidates(on, world)
+      })
       expect(events).toHaveLength(1)
     }))
 
@@ -116,11 +126,50 @@ describe.each([
 
   it('a presence is read at once, with the last entries', () =>
     run((on, world, outage) => {
-      for (const pid of world.pids) on(pid, (node) => of(pid).pipe(rx.track(node, Online, 'n')), 500)
+      // Node 3 uses no services, and so has no records to wait for.
+      for (const pid of [1, 2]) on(pid, (node) => of(pid).pipe(rx.track(node, Online, 'n')), 500)
       outage(20_000, () => {
         world.run(15_000)
-        expect(on(1, (node) => rx.presenceList(node, Online), 1).values[0]).toHaveLength(3)
+        expect(on(1, (node) => rx.presenceList(node, Online), 1).values[0]).toHaveLength(2)
       })
+    }))
+
+  it('a map is incomplete after some seconds, until it has what it missed', () =>
+    run((on, world, outage) => {
+      const map = world.as(1, (node) => rx.retainedMap(node, Counts))
+      on(1, () => map)
+      on(2, (node) => rx.retainedMap(node, Counts), 1_000)
+      outage(30_000, () => {
+        world.as(2, (node) => rx.publishOne(node, Counts, 'a', 1))
+        world.run(9_000)
+        expect(world.as(1, () => map.complete)).toBe(false)
+      })
+      expect(world.as(1, () => [map.complete, map.values.get('a')])).toEqual([true, 1])
+    }))
+
+  it('a node that closes just afterwards delivers the messages that have waited', () =>
+    run((on, world, outage) => {
+      const heard = on(2, (node) => rx.listen(node, News), 500)
+      on(1, (node) => rx.synced(node), 500)
+      const publish = () => {
+        world.run(10_000)
+        world.as(1, (node) => rx.publishOne(node, News, 'a', 1))
+      }
+      const close = () => {
+        const { mesh } = flowOf('test', world.node(1))
+        world.runUntil(() => !mesh.lacksServer, 2_000)
+        world.as(1, (node) => void node.close())
+      }
+      outage(20_000, publish, close)
+      expect(heard.values).toHaveLength(1)
+    }))
+
+  it('again and again, a dead peer is still lost', () =>
+    run((on, world, outage) => {
+      const events = candidates(on, world)
+      world.crash(1)
+      for (const _ of upTo(3)) outage(4_000, undefined, undefined, 6_000)
+      expect(events).toContain('start 2')
     }))
 
   it('a peer that dies meanwhile is lost afterwards, and its job moves', () =>
