@@ -22,7 +22,7 @@ const STORE = { group: 'store', members: [1] }
 const PADDING = 'x'.repeat(900)
 /** Socket.IO and NestJS have no callback `ready`. */
 const INTEGRATION_READY_MS = 2_000
-/** The longest first search of a node of `createNode` on NATS, as `whenPublished` documents it. */
+/** The longest time that a node's first lookup of listeners takes. */
 const SEARCH_MS_MAX = 15_000
 
 /** Each call goes to node 1, which stays to the end. */

@@ -62,14 +62,13 @@ function* judgeWaits({ waits }) {
 }
 
 /** Returns the limit in "Order" of topics.md that lets a message pass an earlier one, if any does. */
-function limitOfOrder(earlier, later, { isOwn, network }) {
+function limitOfOrder(earlier, later, { isOwn }) {
   if (TOPICS[earlier].retain && !TOPICS[later].retain)
     return 'plain messages can pass retained ones'
   if (isOwn && TOPICS[later].retain) return "a node's own retained messages take no queue"
-  return network === 'lazy' ? 'with createNode on NATS, each topic finds its listeners' : undefined
 }
 
-function* judgeOrder({ processes, listeners }, { network }) {
+function* judgeOrder({ processes, listeners }) {
   for (const self of processes) {
     const own = listeners.filter((one) => one.self === self && one.kind in TOPICS)
     for (const from of processes) {
@@ -81,7 +80,7 @@ function* judgeOrder({ processes, listeners }, { network }) {
         const { kind, atMs } = from.sent[number]
         latest.set(kind, number)
         for (const [other, passed] of latest) {
-          if (passed > number && !limitOfOrder(kind, other, { isOwn: self === from, network }))
+          if (passed > number && !limitOfOrder(kind, other, { isOwn: self === from }))
             yield ['one-order', `${other} passes ${kind}`, atMs]
         }
       }

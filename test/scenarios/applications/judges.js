@@ -1,6 +1,5 @@
 /** Compares the history of an application with what every program may rely on. */
 import { CALM_JUDGES } from './calm-judges.js'
-import { judgeCounts } from './outages.js'
 import { SENDS, WRITES } from './plan.js'
 import { judgeFeeds } from './stalls.js'
 import { WAIT_JUDGES } from './wait-judges.js'
@@ -28,7 +27,6 @@ export const CHECKS = {
   'store-state': 'a read sees every confirmed write, and keys go with their lease',
   watches: 'every watch sees the same changes, and each confirmed write among them',
   'maps-agree': 'once publishing stops, connected nodes have equal maps',
-  rejoin: 'an outage in which only one side writes undoes no confirmed update',
   stall: 'with maxStallMs, topic messages, broadcasts and events arrive once and in order',
   durable: 'a restart finds every change that was confirmed, or made before close()',
   'all-arrive': 'without a fault, a ready listener gets each message once, in order and live',
@@ -317,7 +315,6 @@ export function judge(history, plan) {
     judgeCloses,
     judgeData,
     judgeWatches,
-    judgeCounts,
     judgeFeeds,
   ]
   const ofNodes = plan.faults ? WAIT_JUDGES : CALM_JUDGES

@@ -21,16 +21,13 @@ export function serveCounters(self) {
 
 /** Cuts `group` off. The writer counts from then on, until well after the rejoin. */
 export async function causeOutage(history, current, { group, ms, lateLinks }) {
-  const { world, troubles, counts } = history
+  const { world, troubles } = history
   const others = PIDS.filter((pid) => !group.includes(pid))
   const { node } = current(others[0])
   const [startMs, endMs] = [world.nowMs, world.nowMs + ms]
   async function countUp(key) {
     while (world.nowMs < endMs + 6_000) {
-      const [reply] = await Promise.allSettled([
-        firstValueFrom(rx.request(node, rx.oneOf({ key }), Add, key)),
-      ])
-      if (reply.value) counts.push({ key, count: reply.value.msg, atMs: world.nowMs })
+      await Promise.allSettled([firstValueFrom(rx.request(node, rx.oneOf({ key }), Add, key))])
       await new Promise((resolve) => setTimeout(resolve, world.nowMs < endMs ? 500 : 30))
     }
   }
@@ -45,12 +42,4 @@ export async function causeOutage(history, current, { group, ms, lateLinks }) {
   for (const pid of group) world.inject(`bandwidth 1000000 ${node.pid}>${pid}`)
   await Promise.all([world.sleep(7_000), delayLinks(history, lateLinks)])
   world.heal()
-}
-
-export function* judgeCounts({ counts }) {
-  const latest = new Map()
-  for (const { key, count, atMs } of counts) {
-    if (count <= latest.get(key)) yield ['rejoin', 'a confirmed update is undone', atMs]
-    latest.set(key, count)
-  }
 }

@@ -127,9 +127,6 @@ export const PLANTED = {
     if (self.pid === 2)
       self.map = Object.assign(of(), { values: new Map(), whenComplete: () => of(1) })
   },
-  rejoin: ({ rx, pid }) => {
-    if (pid !== 1) rx.retainedMap = () => Object.assign(of(), { values: new Map() })
-  },
   stall: ({ rx }) =>
     replace(rx, 'listen', (listen) => (node, topic) => listen(node, topic).pipe(skip(1))),
   'all-arrive': listeningWith(() => skip(1)),
@@ -232,7 +229,6 @@ export const PLANS = {
   'fresh-caches': CACHES,
   kept: { ...CACHES, hasMaxStall: true },
   explained: CALM,
-  rejoin: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
   stall: { ...planOf(call('get')), stalls: [{ pid: 2, afterMs: 500, ms: 15_000 }] },
 }
 

@@ -16,7 +16,7 @@ import { operateWithFaults } from './wait-faults.js'
  * @param onStart is called with the simulated world, before any time has passed
  */
 export async function runPlan(plan, plant, { onStart } = {}) {
-  const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [], counts: [] }
+  const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [] }
   const [start, run] = plan.nodes
     ? [startCalmProcess, plan.faults ? operateWithFaults : operateCalmly]
     : [startProcess, operate]

@@ -15,7 +15,7 @@ const SYNC_MS = 500
 const FORGOTTEN_MS = 18_000
 
 const isFault = ({ kind }) => kind !== 'close'
-const keepsMessages = ({ hasMaxStall, network }) => hasMaxStall && network !== 'lazy'
+const keepsMessages = ({ hasMaxStall }) => hasMaxStall
 
 /** Returns whether a listener has heard anything from the publisher of a wait by its end. */
 function isKnown({ heard }, { self, endMs }) {
