@@ -40,9 +40,9 @@ import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
  * After that, calls are true although the listener lacks the messages. But while `maxStallMs` keeps
  * the messages, calls stay false if the listener has a fixed pid, or if this node reaches no peer.
  *
- * A silent peer that may listen makes the first calls of this node false. A listener does not count
- * if this node has never met its node, has forgotten it before this node's first message, or was
- * out of reach when it subscribed.
+ * A silent peer that may listen makes the first calls of this node false. On NATS, that holds for the
+ * first call of each topic, until the peer has connected. Otherwise a listener does not count if this
+ * node has never met its node, or was out of reach when it subscribed.
  *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`

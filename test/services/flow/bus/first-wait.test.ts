@@ -199,6 +199,15 @@ describe.each([
     }),
   )
 
+  it('of a later topic is false too, beside a peer that has never answered', () =>
+    onBus(options, (world) => {
+      listen(world, 2)
+      world.pause(2)
+      send(world, Other)
+      world.run(20_000)
+      expect([resultOf(world, send(world)).isTrue, resultOf(world, send(world)).isTrue]).toEqual([false, true])
+    }))
+
   it('and all later ones are false while an outage keeps the peers from answering', () =>
     onBus(options, (world, server) => {
       listen(world, 2)
