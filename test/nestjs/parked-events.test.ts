@@ -208,24 +208,28 @@ it('without the key, the log names the silent node', () =>
     { maxStallMs: 0 },
   ))
 
-it.each([
-  ['its only service', false, 5_000],
-  ['one of its two services', true, 2_500],
-])("a client's first events reach %s, whose process is busy", (_, hasOther, busyMs) =>
+it("a client's first events reach a service whose process is busy", () =>
   run(
     async ({ world, logged, serve, emit }) => {
       const heard = await serve(2)
-      if (hasOther) {
-        const other = world.as(3, (node) => new ClusterServer({ node, service: 'stock' }))
-        other.addHandler('sale', async () => {}, true)
-        world.as(3, () => other.listen(() => {}))
-      }
       world.pause(2)
-      await emit(busyMs / 500, 500)
+      await emit(8, 500)
       world.resume(2)
       await world.sleep(1_000)
-      expect([heard, logged]).toEqual([upTo(busyMs / 500), []])
+      expect([heard, logged]).toEqual([upTo(8), []])
     },
     { maxStallMs: 0 },
-  ),
-)
+  ))
+
+it("a client's first event fails at its timeout if a peer has yet to send its patterns", () =>
+  run(
+    async ({ world, serve }) => {
+      await serve(2)
+      world.pause(2)
+      const failed = vi.fn()
+      world.as(1, (node) => new ClusterClient({ node, timeoutMs: 2_000 }).emit('sale', 0).subscribe({ error: failed }))
+      await world.sleep(3_100)
+      expect(failed.mock.calls).toMatchObject([[{ code: 'NOT_SERVED' }]])
+    },
+    { maxStallMs: 0 },
+  ))

@@ -45,7 +45,7 @@ export class LastMessages {
     this.#mesh = mesh
     this.#directory = directory
     this.#publishers = publishers
-    this.#unreachable = new Set([...mesh.associations].filter(({ carrier }) => carrier.isAway))
+    this.#unreachable = new Set([...mesh.associations].filter((one) => !mesh.awaitsAtClose(one)))
   }
 
   /** Descriptions of the unsent messages, one per peer and topic. */

@@ -1,5 +1,5 @@
 /** On a bus without a roster, a node's first wait hears from every running peer. */
-import { map, merge } from 'rxjs'
+import { NEVER, map, merge } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
@@ -199,11 +199,11 @@ describe.each([
     }),
   )
 
-  it('of a later topic is false too, beside a peer that has never answered', () =>
+  it('is false long after the lookup too, beside a peer that has never answered', () =>
     onBus(options, (world) => {
       listen(world, 2)
       world.pause(2)
-      send(world, Other)
+      world.as(1, (node) => see(NEVER.pipe(rx.publish(node, AnyNews, 'a'))))
       world.run(20_000)
       expect([resultOf(world, send(world)).isTrue, resultOf(world, send(world)).isTrue]).toEqual([false, true])
     }))

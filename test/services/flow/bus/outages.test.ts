@@ -164,6 +164,13 @@ describe.each([
       expect(heard.values).toHaveLength(1)
     }))
 
+  it('a node without queued messages closes at once afterwards, although a peer has died', () =>
+    run((on, world, outage) => {
+      for (const pid of world.pids) on(pid, (node) => of(pid).pipe(rx.track(node, Online, 'n')), 500)
+      outage(8_000, () => world.crash(3), undefined, 3_000)
+      expect(on(1, (node) => (void node.close(), node.closed), 500).end).toBe('complete')
+    }))
+
   it('again and again, a dead peer is still lost', () =>
     run((on, world, outage) => {
       const events = candidates(on, world)
