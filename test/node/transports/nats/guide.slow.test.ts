@@ -122,8 +122,8 @@ withNats('the NATS guide', () => {
         if (status.type === 'error') denied.push(status.error.message)
     })()
     const seen: string[] = []
-    const patterns = ['>', 'rxc.orders.*.2.>', 'rxc.orders.1.*.>', 'rxc.orders.*.2.n.2']
-    for (const pattern of [...patterns, 'rxc.orders.*.all.>', 'rxc.orders.*.3.n.*']) {
+    const patterns = ['>', 'rxc.orders.*.2.>', 'rxc.orders.1.*.>', 'rxc.orders.*.2.m.2']
+    for (const pattern of [...patterns, 'rxc.orders.*.all.>', 'rxc.orders.*.3.m.*']) {
       three.subscribe(pattern, {
         callback: (error, { subject }) => void (error ?? seen.push(subject)),
       })
