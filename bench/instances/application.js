@@ -23,8 +23,8 @@ requireOfBuild('@nestjs/common').Logger.overrideLogger(['error'])
  * @property {() => void} kill
  */
 
-/** Instance 0 is the mesh's seed. @type {(process: { options: object, kill(): void }, index: number, settings: { services: number, keepsMessages: boolean }) => Promise<Instance>} */
-export async function startInstance({ options, kill }, index, { services, keepsMessages }) {
+/** Instance 0 is the mesh's seed. @type {(process: { options: object, kill(): void }, index: number, settings: { services: number, limits: object }) => Promise<Instance>} */
+export async function startInstance({ options, kill }, index, { services, limits }) {
   const onMesh = {
     host: '127.0.0.1',
     port: FIRST_PORT + index,
@@ -33,7 +33,6 @@ export async function startInstance({ options, kill }, index, { services, keepsM
   }
   // The virtual transport does not authenticate pids, as a NATS server does.
   const joining = options.transport.bus === undefined ? onMesh : { nats: {}, insecure: true }
-  const limits = keepsMessages ? { maxStallMs: 300_000 } : {}
   const node = await rx.joinCluster({ cluster: 'shop', minPeers: 0, ...joining, ...limits, ...options })
   for (let service = 0; service < services; service++) {
     const Price = rx.defineRequest({ name: `price${service || ''}`, request: anything, reply: anything })

@@ -21,15 +21,14 @@ const NOTHING = { messages: 0, bytes: 0, cpuMs: 0 }
  * The cost of an event is that of its window, less an idle window of the cluster that it leaves behind.
  * Pings count only as idling: they drift against the heartbeats by more than a close costs.
  *
- * @param {{ size: number, subjects: number, services?: number, bus?: boolean, keepsMessages?: boolean }} settings
- *   `keepsMessages` sets `maxStallMs`
+ * @param {{ size: number, subjects: number, services?: number, bus?: boolean, limits?: object }} settings
  * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close' | 'crash', Cost> & { restart?: Cost }>} `restart` is that of the bus's server
  */
-export async function costsOf({ size, subjects, services = 1, bus = false, keepsMessages = !bus }) {
+export async function costsOf({ size, subjects, services = 1, bus = false, limits = {} }) {
   const world = new VirtualWorld(bus)
   const instances = []
   let started = 0
-  const start = async () => instances.push(await startInstance(world.spawn(), started++, { services, keepsMessages }))
+  const start = async () => instances.push(await startInstance(world.spawn(), started++, { services, limits }))
 
   /** @type {(event?: () => unknown, times?: number) => Promise<Cost>} */
   async function windowOf(event = () => undefined, times = 1) {

@@ -6,18 +6,8 @@ const COSTS = new URL('costs.js', import.meta.url)
 /** A hundred instances keep about 3 GB, and a crash needs more for a moment. */
 const HEAP_MB = 8_192
 const SIZES = [10, 30, 100]
-/** The settings of `costsOf`, by the name of their columns. */
-const SETUPS = {
-  mesh: { bus: false, keepsMessages: true },
-  nats: { bus: true, keepsMessages: false },
-  'nats-stall': { bus: true, keepsMessages: true },
-}
-const TRANSPORTS = Object.keys(SETUPS)
-/** The choices of `--transport` that stand for several. */
-const GROUPS = { all: TRANSPORTS, both: ['mesh', 'nats'] }
+const TRANSPORTS = ['mesh', 'nats']
 const COLUMN_WIDTH_MIN = 10
-/** A restart on `nats-stall` grows with the cube of the size, so larger ones need `--size`. */
-const STALL_SIZE_MAX = 30
 
 export const about = 'an idle second, a publish, a join, a close, a crash and a restart of NATS among many instances'
 
@@ -28,21 +18,16 @@ export const options = {
   size: { default: 0, min: 0, about: `the number of instances, from 3; 0 for ${SIZES.join(', ')}` },
   subjects: { default: 5_000, about: 'subjects of the retained map' },
   services: { default: 1, about: 'services that each instance offers' },
-  transport: {
-    default: 'all',
-    choices: [...Object.keys(GROUPS), ...TRANSPORTS],
-    about: 'how the instances join; mesh and nats-stall have maxStallMs, and both means mesh and nats',
-  },
+  transport: { default: 'all', choices: ['all', ...TRANSPORTS], about: 'how the instances join' },
 }
 
 /** @type {(settings: { size: number, subjects: number, services: number, transport: string }, log: (line: string) => void) => Promise<object>} */
 export async function run({ size: only, subjects, services, transport: chosen }, log) {
   const rows = []
   for (const size of only === 0 ? SIZES : [Math.max(3, only)]) {
-    for (const transport of GROUPS[chosen] ?? [chosen]) {
-      if (only === 0 && transport === 'nats-stall' && size > STALL_SIZE_MAX) continue
+    for (const transport of chosen === 'all' ? TRANSPORTS : [chosen]) {
       log(`measuring ${size} instances (${transport})`)
-      const costs = await costsInOwnProcess({ size, subjects, services, ...SETUPS[transport] })
+      const costs = await costsInOwnProcess({ size, subjects, services, bus: transport === 'nats' })
       for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, transport, ...cost })
     }
   }

@@ -75,7 +75,7 @@ export async function costsOf({ kind, count }) {
     last = now
     return step.call(this, untilMs)
   }
-  const limits = { maxStallMs: 300_000, maxStreams: 4 * count, maxDirectoryEntries: 4 * count }
+  const limits = { maxStreams: 4 * count, maxDirectoryEntries: 4 * count }
   try {
     await simulateAsync(
       { peers: 3, connected: true, strict: false, limits, protocol },

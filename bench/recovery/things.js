@@ -13,7 +13,7 @@ const { createAdapter } = await loadIntegrations()
 const { Server } = requireOfBuild('socket.io')
 
 const anything = () => true
-const Devices = rx.defineTopic({ name: 'devices', value: anything, retain: 1, retainMs: Infinity })
+const Devices = rx.defineTopic({ name: 'devices', value: anything, retain: 1 })
 const News = rx.defineTopic({ name: 'news', value: anything })
 const Ticker = rx.defineStream({ name: 'ticker', request: anything, value: anything })
 const Poll = rx.defineRequest({ name: 'poll', request: anything, reply: anything })

@@ -18,18 +18,16 @@ import { clusterOf, cpuUsOf } from '../streams/deployment.js'
 const INSTANCE = new URL('relay-instance.js', import.meta.url)
 const USERS = new URL('relay-users.js', import.meta.url)
 const INSTANCES = 3
-/** As the manual recommends. */
-const LIMITS = { maxStallMs: 300_000 }
 /** V8 would shrink the heap of a contender that waits for its turn, and discard its optimized code. */
 const STAYS_WARM = { execArgv: ['--no-memory-reducer'] }
 
 /** By contender, prepares what connects the instances. @type {Record<string, () => Promise<Bus>>} */
 const BUSES = {
-  tls: async () => ({ settings: await clusterOf(INSTANCES, true, LIMITS) }),
+  tls: async () => ({ settings: await clusterOf(INSTANCES, true) }),
   'tls awaited': async () => ({
-    settings: { ...(await clusterOf(INSTANCES, true, LIMITS)), isAwaited: true },
+    settings: { ...(await clusterOf(INSTANCES, true)), isAwaited: true },
   }),
-  hardened: async () => ({ settings: await clusterOf(INSTANCES, false, LIMITS) }),
+  hardened: async () => ({ settings: await clusterOf(INSTANCES, false) }),
   'redis tls': async () => redisBus(await loopbackCertificate(tempFolder())),
   redis: () => redisBus(),
 }

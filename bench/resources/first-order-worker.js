@@ -19,7 +19,7 @@ const News = defineTopic({ name: 'news', value: isAnything })
 
 /** @param {string} url */
 function join(url) {
-  return joinCluster({ cluster: 'bench', nats: { servers: [url] }, maxStallMs: 300_000 })
+  return joinCluster({ cluster: 'bench', nats: { servers: [url] } })
 }
 
 /** @type {(url: string, hasTopic: boolean) => Promise<Client>} */

@@ -20,13 +20,13 @@ export const OPTIONS = {
 /**
  * Returns the config and the options of `createNode` for nodes with a cluster secret.
  *
- * @type {(count: number, isTls: boolean, limits?: object) => Promise<{ config: object, options: object }>}
+ * @type {(count: number, isTls: boolean) => Promise<{ config: object, options: object }>}
  */
-export async function clusterOf(count, isTls, limits) {
+export async function clusterOf(count, isTls) {
   const ports = await freePorts(count)
   const peers = ports.map((port, pid) => ({ pid, endpoint: `${isTls ? 'tls' : 'tcp'}://127.0.0.1:${port}` }))
   const clusterSecret = `rxcs1_${randomBytes(32).toString('base64url')}`
-  return { config: { peers, ...limits }, options: { clusterSecret, ...(!isTls && { hardened: true }) } }
+  return { config: { peers }, options: { clusterSecret, ...(!isTls && { hardened: true }) } }
 }
 
 /** Runs `work` at the moderate rate. @type {(count: number, work: () => unknown) => Promise<void>} */

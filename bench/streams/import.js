@@ -16,8 +16,6 @@ import { clusterOf } from './deployment.js'
 
 const WORKER = new URL('import-worker.js', import.meta.url)
 const PROCESSES = 3
-/** As the manual recommends. */
-const LIMITS = { maxStallMs: 300_000 }
 /** A row is lost if its listener is silent for this long. It outlasts a reconnection. */
 const SILENCE_MS = 5_000
 const [OURS, REDIS] = ['tls', 'redis tls']
@@ -64,7 +62,7 @@ async function measureRound(name, rows) {
   const server = tls && (await startRedis({ tls }))
   const settings = server
     ? { redis: { port: server.port, tls: readPems(tls) } }
-    : await clusterOf(PROCESSES, true, LIMITS)
+    : await clusterOf(PROCESSES, true)
   const pool = new WorkerPool()
   const peakMiB = async () => {
     const bytes = [...(await pool.callAll('peakBytes')), server ? peakBytesOf(server.pid) : 0]

@@ -8,7 +8,7 @@ import { freePort } from '../../harness/ports.js'
 import { OPTIONS, PER_SECOND, clusterOf, contest, linesOf } from './deployment.js'
 
 const WORKER = new URL('./nestjs-worker.js', import.meta.url)
-/** The contenders, with the titles of their columns. `decoupled` is the manual's recipe, with `maxStallMs`. */
+/** The contenders, with the titles of their columns. `decoupled` is the manual's recipe. */
 const TITLES = { 'rx-cluster': 'by name', 'by pattern': 'by pattern', decoupled: 'decoupled', nest: 'TCP', 'nest redis': 'Redis', 'nest nats': 'NATS' }
 const NAMES = Object.keys(TITLES)
 // The server must not disconnect a subscriber that lags behind as a slow consumer.
@@ -71,7 +71,7 @@ async function withEnds(names, isTls, use) {
   try {
     const ends = {}
     for (const name of names) {
-      const cluster = await clusterOf(2, isTls, name === 'decoupled' ? { maxStallMs: 300_000 } : {})
+      const cluster = await clusterOf(2, isTls)
       const port = await freePort()
       const broker = await BROKERS[name]?.()
       brokers.push(broker)

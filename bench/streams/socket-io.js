@@ -7,8 +7,6 @@ import { OPTIONS, PER_SECOND, clusterOf, contest, cpuUsOf, linesOf } from './dep
 
 const WORKER = new URL('./socket-io-worker.js', import.meta.url)
 const TITLES = { 'rx-cluster': 'rx-cluster', 'redis adapter': 'Redis' }
-/** Those of the manual's recipe. */
-const LIMITS = { maxStallMs: 300_000, topicBufBytes: 32 * 2 ** 20 }
 /** `share` is the part of `--broadcasts` that a case makes, and `pacedShare` replaces it after the warm-up. */
 const CASES = {
   broadcasts: { command: 'broadcast', servers: 2, share: 1, burst: 1_000 },
@@ -59,7 +57,7 @@ async function withEnds({ servers, namespaces = 0 }, isTls, use) {
   const pool = new WorkerPool()
   const redis = absence('redis adapter') === undefined ? await startRedis() : undefined
   try {
-    const ends = { 'rx-cluster': await open(pool, servers, { ...(await clusterOf(servers, isTls, LIMITS)), namespaces }) }
+    const ends = { 'rx-cluster': await open(pool, servers, { ...(await clusterOf(servers, isTls)), namespaces }) }
     if (redis !== undefined) ends['redis adapter'] = await open(pool, servers, { redis, namespaces })
     return await use(ends)
   } finally {

@@ -297,7 +297,7 @@ export class Ledger {
     const { sender, acceptedMs } = posting
     const { tellsGaps, retains } = this.#promises
     const mayBeUnsent = sender.isKilled && sender.endMs < acceptedMs + UNSENT_MS
-    // `maxStallMs` keeps nothing of a retained topic: a woken instance fetches what is left.
+    // Nothing of a retained topic is kept for a lost peer: a woken instance fetches what is left.
     const wokenMs = Math.max(...[sender, stream.instance].map((one) => wokenMsOf(one, posting)))
     const isHeldUp =
       wokenMsOf(stream.instance, posting) > 0 || wokenMsOf(sender, posting, UNSENT_MS) > 0

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineTopic, listen, publishOne } from 'rx-cluster'
 import { z } from 'zod'
-import { gapEnds } from '../../examples/services/gap-ends.js'
 
 /** Each of the four instances writes its own range of the keys, and reads all of them. */
 const RANGES = 4
@@ -20,7 +19,7 @@ const KEYS = Array.from({ length: RANGES * KEYS_PER_RANGE }, (_, key) => key)
 const Changed = defineTopic({ name: 'changed', value: z.number() })
 
 /**
- * Opens the cache, and keeps it full. Call it before the node publishes anything.
+ * Opens the cache, and keeps it full.
  *
  * @param {import('rx-cluster').ClusterNode} node
  * @param {string} folder the database, with a file for each key. No fault of the network touches it
@@ -29,9 +28,7 @@ const Changed = defineTopic({ name: 'changed', value: z.number() })
 export function openCache(node, folder, range) {
   /** @type {Map<number, Promise<string | undefined>>} */
   const cache = new Map()
-  const clear = () => cache.clear()
-  listen(node, Changed, 'key', { missed: clear }).subscribe(({ msg }) => cache.delete(msg))
-  gapEnds(node).subscribe(clear)
+  listen(node, Changed, 'key', { missed: () => cache.clear() }).subscribe(({ msg }) => cache.delete(msg))
 
   /** @param {number} key */
   function readDatabase(key) {

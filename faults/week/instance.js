@@ -34,8 +34,7 @@ const report = (signal, value) => void (unreported ? unreported.push([signal, va
 const logAs = (level) => (text) => report('log', `${level} ${text}`)
 Logger.overrideLogger({ log: logAs('info'), warn: logAs('warn'), error: logAs('error') })
 
-const LIMITS = { maxStallMs: 300_000, callsAfterStall: 'wait', topicBufBytes: 32 * 2 ** 20 }
-const node = await joinCluster({ ...settings.join, ...(!settings.defaults && LIMITS) })
+const node = await joinCluster(settings.join)
 const cache = openCache(node, settings.database, settings.place)
 
 if (settings.busy) await followDevices(node, (id) => report('heard', id))

@@ -14,7 +14,7 @@ const DEVICES = 2_500
 /** A page of a list, as one call in five asks for it. */
 const LARGE_REPLY = { bytes: 20 * 1_024, share: 0.2 }
 
-const Readings = defineTopic({ name: 'readings', value: z.string(), retain: 1, retainMs: Infinity })
+const Readings = defineTopic({ name: 'readings', value: z.string(), retain: 1 })
 let readings = 0
 
 /** Blocks the thread in every turn from now on. It uses no core, so that two suffice for all instances. */

@@ -52,7 +52,6 @@ export const options = {
   transport: { default: 'mesh', choices: ['mesh', 'nats'], about: 'how the instances join' },
   event: { default: 'all', choices: ['all', ...Object.keys(EVENTS)], about: 'what happens' },
   busy: { default: false, about: 'turns of 100 ms, 2,500 maps and large replies; no call may fail once it is calm' },
-  defaults: { default: false, about: 'the instances set no limits, and so lose messages and fail the run' },
   logs: { default: 'hide', choices: ['hide', 'show'], about: 'whether to print what the instances log' },
 }
 
@@ -60,8 +59,8 @@ export const variants = [{}, { busy: true }, ...(natsAbsence() === undefined ? [
 
 export const absence = networkAbsence
 
-/** @param {{ transport: 'mesh' | 'nats', event: string, busy: boolean, defaults: boolean, logs: string }} settings */
-export async function run({ transport, event, busy, defaults, logs }) {
+/** @param {{ transport: 'mesh' | 'nats', event: string, busy: boolean, logs: string }} settings */
+export async function run({ transport, event, busy, logs }) {
   const possible = Object.keys(EVENTS).filter((name) => transport === 'nats' || !EVENTS[name].needsNats)
   if (event !== 'all' && !possible.includes(event)) throw new Error(`--event ${event} needs --transport nats`)
   const startMs = Date.now()
@@ -71,7 +70,7 @@ export async function run({ transport, event, busy, defaults, logs }) {
     withHarness(busy ? 1_000 : 700, async (harness) => {
       const site = new Site(harness, directory, ledger, (line) => logs === 'show' && say(line))
       try {
-        await site.open(transport, { busy, defaults })
+        await site.open(transport, { busy })
         if (busy) await stayCalm(ledger)
         for (const [index, name] of (event === 'all' ? possible : [event]).entries()) {
           const { cause, kills = false } = EVENTS[name]

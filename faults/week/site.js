@@ -39,7 +39,6 @@ export class Site {
   #database
   #ledger
   #onLog
-  #hasDefaults = false
   #join = { cluster: 'shop', dns: NAME, scheme: 'tls', clusterSecret: newSecret() }
   /** @type {Set<Host>} */
   #listed = new Set()
@@ -64,10 +63,9 @@ export class Site {
     this.network = new Network(directory)
   }
 
-  /** @param {'mesh' | 'nats'} transport @param {{ busy: boolean, defaults: boolean }} options */
-  async open(transport, { busy, defaults }) {
+  /** @param {'mesh' | 'nats'} transport @param {{ busy: boolean }} options */
+  async open(transport, { busy }) {
     this.#isBusy = busy
-    this.#hasDefaults = defaults
     const { network } = this
     this.storeHosts = STORE.members.map((pid) => network.add(`store-${pid}`))
     await (transport === 'nats' ? this.#startNats() : this.#startNameServer())
@@ -134,7 +132,7 @@ export class Site {
     const name = `${service}-${++this.#lastNumber}`
     const host = this.network.add(name)
     const socketPath = join(this.#directory, name)
-    const settings = { name, service, calls: CALLS[service], socketPath, busy: this.#isBusy, defaults: this.#hasDefaults }
+    const settings = { name, service, calls: CALLS[service], socketPath, busy: this.#isBusy }
     const child = await this.#run(host, 'week/instance.js', { ...settings, database: this.#database, place })
     child.follow('begun', (operation) => this.#ledger.begun({ ...operation, sender: name }))
     child.follow('ended', (outcome) => this.#ledger.ended(outcome))

@@ -10,12 +10,12 @@ const PROGRAM = `
   for (const size of [4, 7]) costs.push(await costsOf({ size, subjects: 20 }))
   costs.push(await costsOf({ size: 7, subjects: 20, bus: true }))
   for (const services of [1, 10]) costs.push(await costsOf({ size: 3, subjects: 20, services, bus: true }))
-  costs.push(await costsOf({ size: 3, subjects: 20, bus: true, keepsMessages: true }))
+  costs.push(await costsOf({ size: 3, subjects: 20, bus: true, limits: { maxStallMs: 0 } }))
   process.stdout.write(JSON.stringify(costs), () => process.exit())`
 
 /** By event, and then by what is counted. */
 type Costs = Record<string, Record<string, number>>
-let costs: [small: Costs, large: Costs, largeOnBus: Costs, oneService: Costs, tenServices: Costs, keeping: Costs]
+let costs: [small: Costs, large: Costs, largeOnBus: Costs, oneService: Costs, tenServices: Costs, notKeeping: Costs]
 
 beforeAll(async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', PROGRAM])
@@ -41,8 +41,8 @@ it('a restart of the server takes no more messages with more services', () => {
   expect(ten).toBeLessThan(1.2 * one!)
 })
 
-it('a restart of the server takes no more messages with maxStallMs', () => {
-  const { 3: plain, 5: keeping } = costs
+it('a restart of the server takes no more messages than with maxStallMs: 0', () => {
+  const { 3: keeping, 5: plain } = costs
   expect(keeping['restart']!['messages']!).toBeLessThan(1.1 * plain['restart']!['messages']!)
 })
 
