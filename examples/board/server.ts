@@ -16,9 +16,7 @@ import { Chat, Line, Prices, Visit, priceFeed, visitsOf } from './room.ts'
 
 const page = readFileSync(new URL('page.html', import.meta.url))
 const port = Number(process.env['CLUSTER_PORT'] ?? 7200)
-const address = { host: '127.0.0.1', port, portCount: 8 }
-// An instance that is busy or paused gets its messages afterwards.
-const node = await joinCluster({ cluster: 'board', ...address, maxStallMs: 300_000 })
+const node = await joinCluster({ cluster: 'board', host: '127.0.0.1', port, portCount: 8 })
 const visit = visitsOf(node)
 
 // Ignore the dead letters for a killed instance, because its successor fetches those messages.

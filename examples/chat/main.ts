@@ -26,7 +26,7 @@ async function startProcesses(): Promise<void> {
 
 /** Greets the other user of the room, and ends when that user has greeted back. */
 async function runNode(pid: number, configJson: string, user: string, room: string): Promise<void> {
-  const node = await createNode(JSON.parse(configJson), pid, { maxStallMs: 300_000 })
+  const node = await createNode(JSON.parse(configJson), pid)
   const subject = `rooms.${room}`
 
   // Only the processes in a room receive its lines.

@@ -1,6 +1,7 @@
 // @ts-check
 /**
- * Tells a cache when to reload after lost messages.
+ * Tells a cache to reload after the gaps that `missed` cannot report: those of a writer that this
+ * node has never met, or that has died across a partition.
  *
  * A new instance cannot know what it has missed, so `gapEnds` emits once for each running instance
  * within its first second. It remembers one number for each process that has ever sent it a

@@ -5,7 +5,7 @@ import { chmod, chown, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { Agent, type IncomingMessage, get, request } from 'node:http'
 import { BROADCAST, createNode, defineTopic, health, joinCluster, publishOne } from '../../src/index.ts'
 import { fileStorage, openStore } from '../../src/raft.ts'
-import { DEFAULT_LIMITS } from '../../src/common/model/limits.ts'
+import { DEFAULT_RESERVE } from '../../src/common/model/limits.ts'
 import { NameServer } from '../../harness/name-server.js'
 import { command } from '../cli/command.ts'
 import { firstValueFrom } from 'rxjs'
@@ -274,7 +274,7 @@ it('takes more broadcasts than its inbox buffers, though no client has listened 
     ),
   ])
   const port = Number(joining.CLUSTER_PORT)
-  const count = DEFAULT_LIMITS.bufSize + 100
+  const count = DEFAULT_RESERVE + 100
   const patient = { bufSize: count, closeTimeoutMs: 30_000 }
   const senders = [
     await createNode({ peers, ...patient }, 2),
@@ -485,9 +485,9 @@ describe.each(['express.js', 'fastify.js'])('%s', (file) => {
     const host = `${network}.213`
     const receiver = start(['node', file], host, { ...joining, CLUSTER_HOST: host })
     await receiver.ready()
-    // Without maxStallMs, its pause loses messages, as a split of the network does.
+    // With maxStallMs: 0, its pause loses messages, as a long split of the network does.
     const publisher = `import { defineTopic, joinCluster, publishOne } from 'rx-cluster'
-      const node = await joinCluster({ cluster: 'orders', host: '${host}', port: ${joining.CLUSTER_PORT} })
+      const node = await joinCluster({ cluster: 'orders', host: '${host}', port: ${joining.CLUSTER_PORT}, maxStallMs: 0 })
       const Events = defineTopic({ name: 'events', value: () => true })
       setInterval(() => publishOne(node, Events, 'posted', 'news'), 100)`
     const sender = start(['node', '--input-type=module', '-e', publisher], host, {})

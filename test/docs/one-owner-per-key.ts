@@ -6,7 +6,7 @@ import { z } from 'zod'
 // A subject cannot be turned back into its text, so the value has the name.
 const State = z.object({ name: z.string(), readings: z.record(z.string(), z.number()) })
 const Report = rx.defineRequest({ name: 'report', request: State, reply: z.boolean() })
-export const Devices = rx.defineTopic({ name: 'devices', value: State, retain: 1, retainMs: Infinity })
+export const Devices = rx.defineTopic({ name: 'devices', value: State, retain: 1 })
 
 export function deviceStates(node: rx.ClusterNode) {
   const devices = rx.retainedMap(node, Devices)

@@ -15,7 +15,7 @@ const WORDS: Partial<Limits> = {
   overflow: 'drop-oldest',
   onRestart: 'resend',
   connect: 'lazy',
-  callsAfterStall: 'wait',
+  callsAfterStall: 'send',
 }
 /** No setting has its default. */
 const ALL = Object.fromEntries(LIMIT_KEYS.map((key) => [key, WORDS[key] ?? 70_000]))
@@ -68,10 +68,10 @@ it('a simulation whose limits have a setting gives no hint', async () => {
   expect(warnings).toEqual([])
 })
 
-it('a setting that is turned off gives no hint', async () => {
+it('a setting that has its default gives no hint', async () => {
   const warnings = collectWarnings()
   await simulateAsync({ peers: 1 }, async (world) => {
-    await world.as(1, () => createNode({ peers }, 1, { connect: 'eager', maxStallMs: 0 }))
+    await world.as(1, () => createNode({ peers }, 1, { connect: 'eager', maxStallMs: 300_000 }))
     await world.sleep(100)
   })
   expect(warnings).toEqual([])

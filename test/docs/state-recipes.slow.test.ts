@@ -103,7 +103,7 @@ it('an owner that was frozen overwrites no confirmed report', () =>
     expect(on(other, (node) => retainedMap(node, Devices)).values[0]?.values.get('pump')).toEqual({ name: 'pump', readings: { a: 1, c: 3 } })
   }))
 
-const anyValueOf = (name: string) => defineTopic({ name, value: z.unknown(), retain: 1, retainMs: Infinity })
+const anyValueOf = (name: string) => defineTopic({ name, value: z.unknown(), retain: 1 })
 
 it.each(['is behind a partition', 'cannot read the values'])('an instance that %s serves and runs its job, but writes no default', async (why) => {
   const [AnyDevices, AnyRuns] = [anyValueOf('devices'), anyValueOf('last-run')]

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { type ClusterNode, defineTopic, listen, publishOne, synced } from 'rx-cluster'
 import { type World, simulate } from 'rx-cluster/testing'
 import { interval, take } from 'rxjs'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { gapEnds } from '../../examples/services/gap-ends.js'
 import { absolute } from '../docs/documents.ts'
@@ -12,11 +12,12 @@ import { fencesOf } from '../docs/fences.ts'
 const Changed = defineTopic({ name: 'changed', value: z.number() })
 const read = (path: string) => readFileSync(absolute(path), 'utf8')
 const page = read('docs/how-to/shared-state.md')
-const usage = fencesOf(page).find(({ body }) => body.includes('gapEnds(node).subscribe'))!.body
-const followChanges = new Function('node', 'cache', 'Changed', 'listen', 'gapEnds', usage)
+const sampleWith = (text: string) => fencesOf(page).find(({ body }) => body.includes(text))!.body
+const followChanges = new Function('node', 'cache', 'Changed', 'listen', sampleWith('listen(node, Changed'))
+const followHeartbeats = new Function('node', 'cache', 'gapEnds', sampleWith('gapEnds(node).subscribe'))
 
 /** Starts the manual's cache on a node. It loads what it lacks at once, so it holds every row. */
-function cacheOf(node: ClusterNode, rows: number[]) {
+function cacheOf(node: ClusterNode, rows: number[], hasHeartbeats = true) {
   const cache = {
     values: [...rows],
     clears: 0,
@@ -27,7 +28,8 @@ function cacheOf(node: ClusterNode, rows: number[]) {
     },
   }
   node.deadLetters.subscribe()
-  followChanges(node, cache, Changed, listen, gapEnds)
+  followChanges(node, cache, Changed, listen)
+  if (hasHeartbeats) followHeartbeats(node, cache, gapEnds)
   return cache
 }
 
@@ -42,16 +44,16 @@ function writeRows(node: ClusterNode, rows: number[]) {
 }
 
 /** Runs a fault while node 1 writes, and returns the rows and the cache of node 2 after it. */
-function runFault(seconds: number, cause: (world: World) => void) {
+function runFault(seconds: number, cause: (world: World) => void, { hasHeartbeats = true, limits = {} } = {}) {
   const rows = Array.from({ length: 10 * seconds }, () => 0)
   let cache!: ReturnType<typeof cacheOf>
-  simulate({ peers: 2, connected: true }, (world) => {
-    cache = world.as(2, (node) => cacheOf(node, rows))
+  simulate({ peers: 2, connected: true, limits }, (world) => {
+    cache = world.as(2, (node) => cacheOf(node, rows, hasHeartbeats))
     // Like `joinCluster`, node 1 learns of the listeners before it publishes.
     world.as(1, (node) => synced(node).subscribe())
     world.run(1_500)
     cache.clears = 0
-    world.as(1, (node) => cacheOf(node, rows))
+    world.as(1, (node) => cacheOf(node, rows, hasHeartbeats))
     world.as(1, (node) => writeRows(node, rows))
     world.run(1_100)
     cause(world)
@@ -71,13 +73,55 @@ it('keeps the cache while nothing fails, also when another instance starts', () 
   expect(cache).toMatchObject({ values: rows, clears: 0 })
 })
 
-it.each(['cut 1-2', 'cut 1>2', 'cut 2>1'])('repairs the cache after "%s"', (fault) => {
-  const { rows, cache } = runFault(30, (world) => {
-    world.inject(fault)
-    world.run(20_000)
-    world.heal()
+describe.each([
+  ['are kept', {}],
+  ['outlast maxStallMs', { maxStallMs: 1_000 }],
+  ['are not kept', { maxStallMs: 0 }],
+])('if the messages %s', (_, limits) => {
+  it.each(['cut 1-2', 'cut 1>2', 'cut 2>1'])('missed alone repairs the cache after "%s"', (fault) => {
+    const cut = (world: World) => {
+      world.inject(fault)
+      world.run(40_000)
+      world.heal()
+    }
+    const { rows, cache } = runFault(50, cut, { hasHeartbeats: false, limits })
+    expect(cache).toMatchObject({ values: rows, clears: 2 })
   })
-  expect(cache).toMatchObject({ values: rows, clears: 2 })
+})
+
+it('missed alone repairs the cache if the writer first publishes during the partition', () => {
+  const rows = [0, 0, 0]
+  simulate({ peers: 2, connected: true, limits: { maxStallMs: 0 } }, (world) => {
+    world.as(1, (node) => cacheOf(node, rows, false))
+    const cache = world.as(2, (node) => cacheOf(node, rows, false))
+    world.run(1_000)
+    world.partition([1], [2])
+    world.run(20_000)
+    world.as(1, (node) => writeRows(node, rows))
+    world.run(1_000)
+    world.heal()
+    world.run(10_000)
+    expect(cache.values).toEqual([1, 1, 1])
+  })
+})
+
+it.each([
+  { hasHeartbeats: false, values: [0, 0, 0] },
+  { hasHeartbeats: true, values: [1, 1, 1] },
+])('only heartbeats reveal a writer that has died across a partition: $hasHeartbeats', ({ hasHeartbeats, values }) => {
+  const rows = [0, 0, 0]
+  simulate({ peers: 4, connected: true }, (world) => {
+    const [cache] = [1, 2, 3, 4].map((pid) => world.as(pid, (node) => cacheOf(node, rows, hasHeartbeats)))
+    world.run(2_000)
+    world.partition([1, 2], [3, 4])
+    world.run(20_000)
+    world.as(4, (node) => writeRows(node, rows))
+    world.run(1_000)
+    world.crash(4)
+    world.heal()
+    world.run(10_000)
+    expect(cache!.values).toEqual(values)
+  })
 })
 
 it('repairs the cache after a gap between two heartbeats', () => {
