@@ -5,9 +5,9 @@ import { DRAWS } from '../scenarios/applications/plan.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
 it.each([
-  [5, 'restarts during two splits of the mesh, with maxStallMs'],
+  [5, 'restarts during two splits of the mesh'],
   [49, 'restarts during a split of the mesh'],
-  [35, 'links of a bus that flap in one direction, with maxStallMs'],
+  [35, 'links of a bus that flap in one direction'],
   [67, 'an outage of the bus, and then a split'],
   [23, 'a one-way cut between nodes of createNode'],
 ])('the caches of seed %i match their database after %s', async (seed) => {

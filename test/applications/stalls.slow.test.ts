@@ -4,7 +4,7 @@ import * as rx from 'rx-cluster'
 import { simulateAsync } from 'rx-cluster/testing'
 import { expect, it } from 'vitest'
 import { drawPlan } from '../scenarios/applications/plan.js'
-import { STALL_LIMITS, causeStalls, judgeFeeds } from '../scenarios/applications/stalls.js'
+import { causeStalls, judgeFeeds } from '../scenarios/applications/stalls.js'
 
 const PLANS = Array.from({ length: Number(process.env['SEEDS'] ?? 150) }, (_, at) =>
   drawPlan(at + 1),
@@ -18,7 +18,7 @@ it.each(PLANS.filter(({ stalls }) => stalls))(
     }
     const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs } } as const
     await simulateAsync(
-      { seed: plan.seed, peers: 3, protocol, conditions, limits: STALL_LIMITS },
+      { seed: plan.seed, peers: 3, protocol, conditions },
       async (world) => {
         const history = { world, troubles: [], feeds: [], restMs: 0 }
         await world.sleep(3_000)

@@ -7,10 +7,10 @@ import { runPlan } from '../scenarios/applications/run-plan.js'
 it.each([
   [37, 'members in an outage of the bus'],
   [120, 'nodes of createNode in an outage of the bus'],
-  [96, 'a crash on a bus, with maxStallMs'],
+  [96, 'a crash on a bus'],
   [81, 'first messages during a long turn of their listener'],
   [268, 'a deploy, and the first messages of a member beside a paused listener'],
-  [36, 'a partition on the mesh, with maxStallMs'],
+  [36, 'a partition on the mesh'],
 ])('the waits of seed %i can be trusted: %s', async (seed) => {
   const { history, symptoms } = await runPlan(drawWaitsPlan(seed))
   const { waits } = history as unknown as { waits: { isTrue: boolean }[] }

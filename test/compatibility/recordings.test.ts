@@ -27,7 +27,8 @@ describe.each(RELEASES)('a recording of %s', (release) => {
   it('has every event and limit', () => {
     const recording = parseRecording(textOf(release))
     expect(recording).toMatchObject({ pid: 1, cluster: 'fixture', peers: [{ pid: 2 }, { pid: 3 }] })
-    expect(recording.limits).toEqual({ ...DEFAULT_LIMITS, recordEvents: 99, peerTimeoutMs: 7000 })
+    const former = { bufSize: 5000, maxStallMs: 0, callsAfterStall: 'send' }
+    expect(recording.limits).toEqual({ ...DEFAULT_LIMITS, ...former, recordEvents: 99, peerTimeoutMs: 7000 })
     const links = [{ type: 'link', peer: 3, state: 'down' }, { type: 'link', peer: 2, state: 'up' }]
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },

@@ -8,7 +8,7 @@ import { NEVER, type Observable, interval, lastValueFrom, tap, timer } from 'rxj
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const upTo = (length: number) => Array.from({ length }, (_, index) => index)
-const KEY = { maxStallMs: 60_000 }
+const OFF = { maxStallMs: 0 }
 
 /** Node 1 calls. */
 function tools(world: AsyncWorld, options: object) {
@@ -46,7 +46,7 @@ const runWith = (options: object) => (limits: SimulationOptions['limits'], body:
 describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (options) => {
   const run = runWith(options)
 
-  describe.each([{}, KEY])('and the limits %o', (key) => {
+  describe.each([OFF, {}])('and the limits %o', (key) => {
     const small = { ...key, topicBufBytes: 4_900 }
 
     it.each(['client', 'node'] as const)('are slowed by an instance that answers, and leave before the %s closes', (closing) =>
@@ -101,7 +101,7 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
   })
 
   it('wait for a frozen service up to the bound, and stop slowing their sender', () =>
-    run({ ...KEY, topicBufBytes: 4_900 }, async ({ world, serve, emit, counts }) => {
+    run({ topicBufBytes: 4_900 }, async ({ world, serve, emit, counts }) => {
       const { heard } = await serve(2)
       world.pause(2)
       expect(await emit(50)).toBeLessThan(6_500)
@@ -114,7 +114,7 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
     }))
 
   it.each([1, 2])('arrive once at two instances, although node %i stalls', (pid) =>
-    run(KEY, async ({ world, logged, serve, emit }) => {
+    run({}, async ({ world, logged, serve, emit }) => {
       const instances = [await serve(2), await serve(3)]
       await emit(20)
       world.pause(pid)
@@ -126,7 +126,7 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
     }),
   )
 
-  it.each([{}, KEY])('leave if the node closes right behind their emit, with %o', (key) =>
+  it.each([OFF, {}])('leave if the node closes right behind their emit, with %o', (key) =>
     run(key, async ({ node, serve, timed, emit }) => {
       const { heard } = await serve(2)
       await Promise.all([emit(3), timed(() => node.close())])
@@ -135,7 +135,7 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
   )
 
   it('leave if the node closes while they are sent again', { tags: 'slow' }, () =>
-    run(KEY, async ({ world, node, serve, timed, emit }) => {
+    run({}, async ({ world, node, serve, timed, emit }) => {
       const { heard } = await serve(2)
       world.pause(2)
       await world.sleep(15_000)
@@ -147,7 +147,7 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
     }))
 
   it('fail if they are invalid or too large, or if the node has closed', () =>
-    run({ ...KEY, maxMessageBytes: 10_000 }, async ({ node, client, serve, timed }) => {
+    run({ maxMessageBytes: 10_000 }, async ({ node, client, serve, timed }) => {
       await serve(2)
       const emit = (data: unknown) => timed(() => lastValueFrom(client.emit('sale', data)))
       await emit('x'.repeat(9_000))
@@ -163,7 +163,7 @@ describe('in a flood', () => {
   const callsOf = ({ node }: ReturnType<typeof tools>) => node.stats().flow!.streamsObserved
 
   it('events share their calls, and run once and in order although their confirmations are lost', { tags: 'slow' }, () =>
-    run(KEY, async (all) => {
+    run({}, async (all) => {
       const { world, serve, emit, counts } = all
       const { heard } = await serve(2)
       await emit(600)
@@ -189,7 +189,7 @@ describe('in a flood', () => {
 })
 
 it('a full window waits only 200 ms for an instance that has just frozen', { tags: 'slow' }, () =>
-  runWith({})(KEY, async ({ world, serve, emit }) => {
+  runWith({})({}, async ({ world, serve, emit }) => {
     const { heard } = await serve(2)
     world.pause(2)
     expect(await emit(3_000)).toBe(200)
@@ -283,7 +283,7 @@ it('gives code that was written for NATS its values', () =>
   }))
 
 it.each([80, 100, 300])('events pass a frozen instance, although the other one counts as slow, in bursts of %i', { tags: 'slow' }, (burst) =>
-  runWith({})(KEY, async ({ world, logged, serve, emit }) => {
+  runWith({})({}, async ({ world, logged, serve, emit }) => {
     const [frozen, slow] = [await serve(2), await serve(3)]
     world.inject('delay 20ms 1-3')
     for (const _ of upTo(50)) await Promise.all([emit(2), world.sleep(50)])
@@ -311,7 +311,7 @@ it.each(['client', 'node'] as const)('a loop that awaits its fan-out events lets
   }))
 
 it('starts each event of a burst without what the one before has entered', () =>
-  runWith({})(KEY, async ({ world, client, serve }) => {
+  runWith({})({}, async ({ world, client, serve }) => {
     const [user, seen] = [new AsyncLocalStorage<string>(), [] as unknown[]]
     onTestFinished(() => user.disable())
     await serve(2, () => {
@@ -324,7 +324,7 @@ it('starts each event of a burst without what the one before has entered', () =>
   }))
 
 it('keeps a request behind its event while other events are parked for a silent instance', () =>
-  runWith({})(KEY, async ({ world, client, serve }) => {
+  runWith({})({}, async ({ world, client, serve }) => {
     const silent = world.as(2, (node) => new ClusterServer({ node, service: 'mail' }))
     silent.addHandler('audit', async () => {}, true)
     world.as(2, () => silent.listen(() => {}))

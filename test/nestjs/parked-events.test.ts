@@ -49,7 +49,7 @@ const run = (
   body: (all: ReturnType<typeof tools>) => Promise<void>,
   limits: SimulationOptions['limits'] = {},
 ) =>
-  simulateAsync({ peers: 3, connected: true, limits: { maxStallMs: 60_000, ...limits } }, (world) =>
+  simulateAsync({ peers: 3, connected: true, limits }, (world) =>
     body(tools(world)),
   )
 
@@ -115,7 +115,7 @@ it('beside a healthy instance, an event in flight fails', () =>
     expect(ends.failed).toBeGreaterThan(0)
   }))
 
-it('a sender that wakes fails the events for an instance that has left meanwhile', () =>
+it('with callsAfterStall: send, a sender that wakes fails the events for an instance that has left meanwhile', () =>
   run(async ({ world, ends, serve, emit }) => {
     const [, healthy] = [await serve(2), await serve(3)]
     await emit(2)
@@ -126,9 +126,9 @@ it('a sender that wakes fails the events for an instance that has left meanwhile
     await world.sleep(20_000)
     expect(ends).toEqual({ complete: healthy.length + 1, failed: 21 - healthy.length })
     expect(ends.failed).toBeGreaterThan(0)
-  }))
+  }, { callsAfterStall: 'send' }))
 
-it('with callsAfterStall, a sender that wakes gives its new events to the instance that is still there', () =>
+it('a sender that wakes gives its new events to the instance that is still there', () =>
   run(async ({ world, ends, serve, emit }) => {
     const [, healthy] = [await serve(2), await serve(3)]
     await emit(2)
@@ -138,7 +138,7 @@ it('with callsAfterStall, a sender that wakes gives its new events to the instan
     await emit(20, 0)
     await world.sleep(20_000)
     expect([healthy.length, ends]).toEqual([21, { complete: 22, failed: 0 }])
-  }, { callsAfterStall: 'wait' }))
+  }))
 
 it('a sender that wakes fails its earlier events for an instance that has left meanwhile', () =>
   run(async ({ world, ends, serve, emit }) => {
@@ -182,7 +182,7 @@ it.each(['close', 'time'])('logs the number of the events that the bound and the
       world.pause(2)
       await world.sleep(15_000)
       await emit(30, 10)
-      await (end === 'close' ? close() : world.sleep(80_000))
+      await (end === 'close' ? close() : world.sleep(320_000))
       expect(ends).toEqual({ complete: 30, failed: 0 })
       expect(logged).toEqual([
         'dropped 21 events for the silent service "mail": topicBufBytes is used up',
@@ -193,7 +193,7 @@ it.each(['close', 'time'])('logs the number of the events that the bound and the
   ),
 )
 
-it('without the key, the log names the silent node', () =>
+it('with maxStallMs: 0, the log names the silent node', () =>
   run(
     async ({ world, logged, serve, emit }) => {
       await serve(2)
@@ -202,7 +202,7 @@ it('without the key, the log names the silent node', () =>
       await world.sleep(15_000)
       await emit(2)
       expect(logged).toEqual([
-        expect.stringMatching(/"sale" are dropped, .* silent \(2\): set maxStallMs/),
+        expect.stringMatching(/"sale" are dropped, .* silent \(2\)$/),
       ])
     },
     { maxStallMs: 0 },

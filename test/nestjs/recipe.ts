@@ -39,7 +39,7 @@ export async function recipeCluster(state: State, service: string, pattern: stri
   const peers = [0, 1, 2, 3].map((pid) => ({ pid, endpoint: `inproc://recipe-${pid}` }))
   const tap = { isMuted: false, hasSeenBatch: false }
   const nodes: ClusterNode[] = peers.map(({ pid }) =>
-    openNode({ peers, maxStallMs: 300_000 }, pid, { transport: pid === 3 ? tapped(transport, tap) : transport }),
+    openNode({ peers }, pid, { transport: pid === 3 ? tapped(transport, tap) : transport }),
   )
   const node = nodes[0]!
   const client = new ClusterClient({ node, decoupled: true })

@@ -6,7 +6,7 @@ import { lastValueFrom } from 'rxjs'
 import { expect, it } from 'vitest'
 
 const upTo = (length: number) => Array.from({ length }, (_, index) => index)
-const limits = { maxStallMs: 60_000, topicBufBytes: 4_900 }
+const limits = { topicBufBytes: 4_900 }
 
 it.each([
   ['emits more than topicBufBytes', 50],

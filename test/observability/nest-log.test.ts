@@ -27,7 +27,7 @@ it.each([
       world.as(1, (node) => void node.close())
       world.run(1_000)
     },
-    { peers: 2, limits: { maxStallMs: 60_000 } },
+    { peers: 2 },
   )
   expect(log!.mock.calls).toEqual([[`node 1: peer is back, and ${text} (peer: 2)`]])
 })

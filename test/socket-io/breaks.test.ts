@@ -9,7 +9,6 @@ const REQUESTS = {
   fetchSockets: async (io: Server, ms: number) => (await io.timeout(ms).fetchSockets()).map(({ data }) => data),
   emitWithAck: (io: Server, ms: number): Promise<number[]> => io.timeout(ms).emitWithAck('who'),
 }
-const WAITING = { callsAfterStall: 'wait' }
 const about = (ms: number) => expect.closeTo(ms, -2)
 
 /** Starts a server with a socket that answers with the pid. */
@@ -83,7 +82,7 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
       world.inject(fault)
       world.resume(1)
       expect(await ask()).toEqual([pids, expect.toSatisfy((ms: number) => ms <= withinMs)])
-    }, WAITING),
+    }),
   )
 
   it('after a long stall, does not wait for a server that has closed', () =>
@@ -94,9 +93,9 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
       world.resume(1)
       await world.sleep(500)
       expect(await ask()).toEqual([[1, 3], about(0)])
-    }, WAITING))
+    }))
 
-  it('just after a long stall, does not wait for the lost servers by default', () =>
+  it('just after a long stall, does not wait for the lost servers with callsAfterStall: send', () =>
     run(async ({ world, ask }) => {
       world.pause(1)
       await world.sleep(15_000)
@@ -104,7 +103,7 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
       world.resume(1)
       await world.sleep(500)
       expect(await ask()).toEqual([[1, 3], about(500)])
-    }))
+    }, { callsAfterStall: 'send' }))
 
   it('does not hold up a close', () =>
     run(async ({ world, ask, breakLink }) => {

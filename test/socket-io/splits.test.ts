@@ -1,4 +1,4 @@
-/** Servers with `maxStallMs` whose network splits into two groups, in virtual time. */
+/** Servers whose network splits into two groups, in virtual time. */
 import type { Missed } from 'rx-cluster'
 import { createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
@@ -18,7 +18,7 @@ function serve(world: AsyncWorld, pid: number) {
 }
 
 it('the broadcasts of a split arrive afterwards, and a request waits for their sender', () => {
-  const options = { peers: 4, connected: true, limits: { maxStallMs: 60_000 } }
+  const options = { peers: 4, connected: true }
   return simulateAsync(options, async (world) => {
     const [first, , third] = world.pids.map((pid) => serve(world, pid))
     await world.sleep(500)

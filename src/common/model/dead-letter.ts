@@ -3,7 +3,10 @@ import type { OutgoingEnvelope } from './envelope.ts'
 
 /** The reason why an envelope became a dead letter. */
 export type DeadReason =
-  /** The envelope is not an object, or its `pid`, `msgId`, `re` or `ttlMs` is invalid. */
+  /**
+   * The envelope is not an object, or its `pid`, `msgId`, `re` or `ttlMs` is invalid. Or a value of
+   * a topic or presence does not match its schema.
+   */
   | 'invalid'
   /** The node has no such peer. */
   | 'unknown-pid'

@@ -59,7 +59,7 @@ export interface NodeServices {
    */
   measureRoundTrips(): void
   /**
-   * Implements `callsAfterStall: 'wait'`. After a long stall, holds back a mailbox's envelopes to a
+   * Implements `callsAfterStall`. After a long stall, holds back a mailbox's envelopes to a
    * peer until that peer has confirmed the connection, or accepted a new one.
    * @returns whether envelopes are being held back
    */

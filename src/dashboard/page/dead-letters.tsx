@@ -49,8 +49,8 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
       </p>
       {stalls.length > 0 && topicsOf(view.nodes).length > 0 && (
         <p>
-          With maxStallMs, the topic messages of {FLOW_CHANNEL} rows with {stalls.join(' or ')} may
-          still arrive when their node is back. Topics shows the known drops.
+          The topic messages of {FLOW_CHANNEL} rows with {stalls.join(' or ')} may still arrive when
+          their node is back. Topics shows the known drops.
         </p>
       )}
       <Scroll>

@@ -1,7 +1,15 @@
-/** Builds the text of the warning for a dead letter. */
-import { type DeadReason, MISTAKEN_REASONS } from '../../common/model/dead-letter.ts'
+/** The warnings for dead letters that have no subscriber, or that no retry can fix. */
+import {
+  type DeadLetter,
+  type DeadReason,
+  MISTAKEN_REASONS,
+} from '../../common/model/dead-letter.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+
+/** The shortest time between two warnings about dead letters with the same reason. */
+const REPEAT_MS = 60_000
 
 /**
  * Patterns for link failures that will not resolve by themselves, each with advice on how to fix
@@ -22,20 +30,62 @@ const REFUSALS: readonly (readonly [reason: RegExp, fix: string])[] = [
   ],
 ]
 
-/** Returns the warning for a dead letter that has no subscriber, or that no retry can fix. */
-export function deadLetterWarning(
-  pid: Pid,
+/** The dead letters with one reason since the last warning about them. */
+interface Unwarned {
+  count: number
+  readonly dueMs: number
+}
+
+/** Warns at the first dead letter of each reason, and then at most once a minute, with their count. */
+export class DeadLetterWarnings {
+  readonly #environment: Environment
+  readonly #pid: Pid
+  readonly #channel: string | undefined
+  readonly #unwarned = new Map<DeadReason, Unwarned>()
+
+  constructor(environment: Environment, pid: Pid, channel: string | undefined) {
+    this.#environment = environment
+    this.#pid = pid
+    this.#channel = channel
+  }
+
+  add({ reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>, to?: Pid): void {
+    const environment = this.#environment
+    const unwarned = this.#unwarned.get(reason) ?? { count: 0, dueMs: -Infinity }
+    if (environment.expectsDeadLetter?.(reason) === true || unwarned.dueMs === Infinity) return
+    const warn = (): void => {
+      const repeatMs = MISTAKEN_REASONS.has(reason) ? Infinity : REPEAT_MS
+      this.#unwarned.set(reason, { count: 0, dueMs: environment.monotonicMs() + repeatMs })
+      const subject = { pid: this.#pid, channel: this.#channel, count: unwarned.count }
+      environment.warn?.(deadLetterWarning(subject, reason, detail, to))
+    }
+    unwarned.count++
+    const waitMs = unwarned.dueMs - environment.monotonicMs()
+    if (waitMs <= 0) warn()
+    // Use a timer too, or the count of a single burst would never be shown.
+    else if (unwarned.count === 1)
+      environment.idleTimer?.(() => this.#unwarned.get(reason) === unwarned && warn(), waitMs)
+  }
+
+  /** Cancels the warnings that are not due yet, because the node has closed. */
+  end(): void {
+    this.#unwarned.clear()
+  }
+}
+
+function deadLetterWarning(
+  { pid, channel, count }: { pid: Pid; channel: string | undefined; count: number },
   reason: DeadReason,
   detail?: string,
   to?: Pid,
-  channel?: string,
 ): string {
   if (MISTAKEN_REASONS.has(reason)) {
     const problem = `node ${pid} cannot send an envelope (${reason}${detail ? `: ${detail}` : ''})`
     return `${problem}. Sending it again will not help: change the envelope. Further ones are only dead letters`
   }
   const advice = 'subscribe to its deadLetters, or call logTo(node, console)'
-  const problem = `node ${pid} has an unhandled dead letter (${reason})`
+  const what = count === 1 ? 'an unhandled dead letter' : `${count} more unhandled dead letters`
+  const problem = `node ${pid} has ${what} (${reason})`
   if (reason === 'self')
     return `${problem}: to reach its own pid, send and receive through withSelf(node). To handle this node's losses, ${advice}`
   if (reason === 'queue-full' && detail !== undefined && channel === FLOW_CHANNEL) {

@@ -16,6 +16,8 @@ export interface Member extends Peer {
 
 /** The validated config of a whole cluster, with all defaults filled in. */
 export interface Config extends Limits {
+  /** @internal See `BufSize`. */
+  readonly isBufSizeSet?: boolean
   /** The name of the cluster. Nodes with different names refuse each other. */
   readonly cluster: string
   readonly members: ReadonlyMap<Pid, Member>
@@ -39,6 +41,8 @@ export interface ComputedAddresses {
 
 /** The part of a config that applies to one node. */
 export interface NodeConfig extends Limits {
+  /** @internal See `BufSize`. */
+  readonly isBufSizeSet?: boolean
   readonly pid: Pid
   readonly cluster: string
   readonly bind: string

@@ -24,6 +24,9 @@ import { isLeft } from 'fp-ts/lib/Either.js'
 import { isRecord } from '../config/strict-object.ts'
 import { LINE_END } from '../../common/base/line-end.ts'
 
+/** The limits of a recording that lacks them: the defaults of the releases that did not store them. */
+const UNRECORDED = { maxStallMs: 0, callsAfterStall: 'send' } as const
+
 const A_TEXT: Rule = {
   expected: "the text of a recording (readFileSync(path, 'utf8'))",
   accepts: (value) => typeof value === 'string',
@@ -94,7 +97,7 @@ export function parseRecording(text: string): Recording {
     problems.push(`expected ${events} after the first line, got ${found}: ${where}`)
   }
   if (problems.length > 0) throw invalidRecording(problems)
-  const limits = { ...DEFAULT_LIMITS, ...rest.limits }
+  const limits = { ...DEFAULT_LIMITS, ...UNRECORDED, ...rest.limits }
   return { ...rest, limits, startedAt: new Date(rest.startedAt), events }
 }
 

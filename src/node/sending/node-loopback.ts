@@ -5,7 +5,8 @@
 import type { DeadReason } from '../../common/model/dead-letter.ts'
 import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../common/model/envelope.ts'
 import { optionalFields } from '../../common/model/envelope.ts'
-import type { Limits } from '../../common/model/limits.ts'
+import { type BufSize, type Limits, reserveOf } from '../../common/model/limits.ts'
+import type { BurstMemory } from '../../common/ports/facilities/burst-memory.ts'
 import { type Environment, runTask } from '../../common/ports/environment.ts'
 import type { LocalEnvelope, Loopback } from '../../common/ports/loopback.ts'
 import type { Receipts } from '../../common/ports/mailbox.ts'
@@ -16,10 +17,14 @@ import { Delivery, type DeliveryQueue } from './delivery.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { EncodedEnvelope } from './envelope-encoder.ts'
 
+/** The memory of a queued envelope, apart from its encoded bytes and their decoded copy. */
+const ENVELOPE_BYTES = 512
+
 interface LoopbackParts {
   readonly environment: Environment
   readonly incarnation: Incarnation
-  readonly limits: Pick<Limits, 'bufSize' | 'bufBytes'>
+  readonly limits: BufSize & Pick<Limits, 'bufBytes'>
+  readonly bursts: BurstMemory
   readonly dispatcher: Dispatcher
   readonly inbox: Inbox
 }
@@ -77,17 +82,20 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
   }
 
   #enqueue(encoded: EncodedEnvelope, delivery: Delivery | undefined): Entry | undefined {
-    const { environment, incarnation, dispatcher, inbox } = this.#parts
+    const { environment, incarnation, limits, bursts, dispatcher, inbox } = this.#parts
     const { entry, copy } = dispatcher.sendToSelf(encoded, delivery)
-    const reason = this.#refusal(entry)
+    const bytes = sizeOf(entry)
+    const burstBytes = this.#count < reserveOf(limits) ? 0 : ENVELOPE_BYTES + 2 * bytes
+    const reason = this.#refusal(entry, burstBytes)
     if (reason !== undefined) return void dispatcher.giveUpOwn(entry, reason)
     const { pid, msg } = copy
     const { msgId } = encoded
     const envelope: Envelope = { pid, incarnation, msgId, ...optionalFields(copy), msg }
-    const bytes = sizeOf(entry)
+    bursts.bytes += burstBytes
     this.#count++
     this.#bytes += bytes
     const take = (): boolean => {
+      bursts.bytes -= burstBytes
       this.#count--
       this.#bytes -= bytes
       inbox.probe?.received(envelope, () => wholeBody(entry))
@@ -110,11 +118,11 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
     if (batch.length > 0) this.#parts.inbox.add(batch)
   }
 
-  #refusal(entry: Entry): DeadReason | undefined {
-    const { incarnation, limits, dispatcher } = this.#parts
+  #refusal(entry: Entry, burstBytes: number): DeadReason | undefined {
+    const { incarnation, limits, bursts, dispatcher } = this.#parts
     if (dispatcher.isStopped) return 'closed'
     if ((entry.toIncarnation ?? incarnation) !== incarnation) return 'peer-restarted'
     const isFull = this.#count >= limits.bufSize || this.#bytes >= limits.bufBytes
-    return isFull ? 'queue-full' : undefined
+    return isFull || (burstBytes > 0 && !bursts.admits(burstBytes, true)) ? 'queue-full' : undefined
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { Pid } from '../../common/model/pid.ts'
 import type { Watchers } from '../../common/ports/node-services.ts'
-import type { Entry } from '../protocol/session/entries.ts'
+import type { DeadEntries, Entry } from '../protocol/session/entries.ts'
 import type { CoarseClock } from './coarse-clock.ts'
 import type { PeerOutbox } from './peer-outbox.ts'
 
@@ -78,7 +78,7 @@ export class OccasionalClients {
   }
 
   /** Suppresses the dead letters for a removed client's entries, on the library's own channels. */
-  onRemoved(dead: readonly { readonly entry: Entry }[]): void {
+  onRemoved(dead: DeadEntries): void {
     if (this.#parts.isOfLibrary) for (const { entry } of dead) OFFERED.add(entry)
   }
 

@@ -28,7 +28,9 @@ export function clearRetained(
   const topic = retainedTopicOf('clearRetained', node, flow, definition)
   const end = flow.publishers.announce(definition.name)
   try {
-    topic.publish(subject, undefined)
+    const refusal = topic.publish(subject, undefined)
+    if (refusal !== undefined)
+      throw invalidArgument('clearRetained', [`subject: ${refusal.detail}`])
   } finally {
     end()
   }

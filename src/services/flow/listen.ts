@@ -24,10 +24,8 @@ export interface ListenOptions {
    */
   readonly ready?: Sink<void> | undefined
   /**
-   * Notified of each gap in the messages, caused by dropped messages or a lost publisher. A node
-   * that keeps running reports a lost publisher at once, and without a count, even with
-   * `maxStallMs`. The end of that gap may go unreported, so a cache that reloads only here can stay
-   * stale.
+   * Notified of each gap in the messages, caused by dropped messages or a lost publisher. A lost
+   * publisher is reported at once, and again if it returns with a gap or with late messages.
    */
   readonly missed?: Sink<Missed> | undefined
   /**

@@ -70,7 +70,7 @@ export interface RetainedMap<T = unknown> extends Observable<RetainedUpdate<T>> 
  * Follows the current value of each subject of a retained topic that matches a pattern. It first emits
  * when it has loaded, and then whenever values are set or removed, or another field changes.
  *
- *     const Prices = defineTopic({ name: 'prices', value: z.number(), retain: 1, retainMs: Infinity })
+ *     const Prices = defineTopic({ name: 'prices', value: z.number(), retain: 1 })
  *     const prices = retainedMap(node, Prices)
  *     prices.subscribe(({ changes, complete }) => console.log(changes, complete))
  *     publishOne(node, Prices, 'ACME', 50)

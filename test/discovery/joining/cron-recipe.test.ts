@@ -18,7 +18,6 @@ const LastRun = defineTopic({
   name: 'last-run',
   value: (value): value is number => typeof value === 'number',
   retain: 1,
-  retainMs: Infinity,
 })
 
 it('lets the next owner make up for missed ticks once, and repeats none that has run', async () => {

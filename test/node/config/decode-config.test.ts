@@ -14,7 +14,7 @@ const without = (key: string): object =>
 describe('computed addresses', () => {
   it('computes the addresses from six keys', () => {
     const config = decodeConfig(JSON.parse(JSON.stringify(COMPUTED_CONFIG)))
-    expect(config).toMatchObject({ ...DEFAULT_LIMITS, cluster: 'default', insecure: false })
+    expect(config).toMatchObject({ ...DEFAULT_LIMITS, bufSize: 5000, cluster: 'default', insecure: false })
     expect([...config.members.values()]).toEqual([
       { pid: 1, endpoint: local(5001), bind: local(5001) },
       { pid: 2, endpoint: local(5002), bind: local(5002) },

@@ -501,7 +501,7 @@ describe('a shared link', () => {
       const effects = nowMs >= link.nextTickMs ? step(link, { type: 'tick', lagMs: 0 }) : []
       for (const effect of effects) {
         if (effect.type === 'settled')
-          dead.push(...effect.settlement.dead.map(({ reason }) => reason))
+          dead.push(...Array.from(effect.settlement.dead, ({ reason }) => reason))
       }
       for (const frame of frames(effects)) {
         if (frame.type === 'ping')

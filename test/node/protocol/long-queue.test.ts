@@ -4,6 +4,7 @@ import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 import { SendBuffer } from '../../../src/node/protocol/session/send-buffer.ts'
 
 type Item = { id: number; expiresAtMs: number }
+const isReply = ({ id }: Item) => id % 7 === 0
 const idsOf = (items: (Item | undefined)[]) => items.map((item) => item?.id).join()
 
 it.each([1, 2, 3, 4, 5, 6])('a long queue behaves as an array (seed %i)', (seed) => {
@@ -24,8 +25,9 @@ it.each([1, 2, 3, 4, 5, 6])('a long queue behaves as an array (seed %i)', (seed)
         for (const list of [all, queued, buffer]) list.push(item)
       }
     } else if (choice < 45 && queued.length > 0) {
-      const [item] = queued.splice(choice < 40 ? 0 : below(queued.length), 1)
-      buffer.markSent(buffer.findQueued((other) => other === item))
+      const index = choice < 40 ? 0 : Math.max(0, queued.findIndex(isReply))
+      const [item] = queued.splice(index, 1)
+      buffer.markSent(index === 0 ? 0 : buffer.findQueued(isReply))
       unacked.push(item!)
     } else if (choice < 60 && unacked.length > 0) {
       expect(buffer.acknowledge()).toBe(unacked.shift())

@@ -2,6 +2,7 @@
  * Test harness for many sessions: several senders of one process, and two links to one receiver.
  * Checks the invariants after every step.
  */
+import { BurstMemory } from '../../../src/common/ports/facilities/burst-memory.ts'
 import { EndedEpochs } from '../../../src/node/protocol/session/ended-epochs.ts'
 import type { Incarnation } from '../../../src/common/model/envelope.ts'
 import { type Entry, type Settlement } from '../../../src/node/protocol/session/entries.ts'
@@ -89,6 +90,7 @@ export class ManySessions extends SessionNetwork {
         incarnation: `00000000000000${10 + index}` as Incarnation,
         limits,
         endedEpochs: new EndedEpochs(),
+bursts: new BurstMemory(),
       }
       const session = createOutboundSession(localNode, RECEIVER, 0)
       return { localNode, session, testLink: undefined, sent: 0, delivered: 0, dead: 0 }

@@ -178,7 +178,7 @@ describe('an outbound session', () => {
     for (const entry of entries) enqueue(session, entry)
     sendNext(session)
     for (const id of [4, 1, 6]) cancel(session, entries[id]!)
-    const left = failAll(session, 'closed').map(({ entry }) => entries.indexOf(entry))
+    const left = Array.from(failAll(session, 'closed'), ({ entry }) => entries.indexOf(entry))
     expect(left).toEqual([0, 2, 3, 5])
   })
 
@@ -186,7 +186,7 @@ describe('an outbound session', () => {
     const session = createSession()
     for (const id of [1, 2, 3]) enqueue(session, entryOf(id, 1, 9))
     sendNext(session)
-    const outcomes = failAll(session, 'peer-removed').map(({ outcome }) => outcome)
+    const outcomes = Array.from(failAll(session, 'peer-removed'), ({ outcome }) => outcome)
     expect(outcomes).toEqual(['unknown', 'not-delivered', 'not-delivered'])
     expect(session).toMatchObject({ queuedBytes: 0, unackedBytes: 0 })
   })

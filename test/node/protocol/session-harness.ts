@@ -1,4 +1,5 @@
 /** Test harness for one session. Records deliveries and the end of every entry. */
+import { BurstMemory } from '../../../src/common/ports/facilities/burst-memory.ts'
 import { EndedEpochs } from '../../../src/node/protocol/session/ended-epochs.ts'
 import { type Entry, type Settlement } from '../../../src/node/protocol/session/entries.ts'
 import {
@@ -20,6 +21,7 @@ import { entryWith } from './entries.ts'
 
 export const LIMITS: OutboundLimits = {
   bufSize: 10_000,
+  reserve: 10_000,
   bufBytes: 1e9,
   overflow: 'drop-newest',
   windowBytes: 4_000,
@@ -30,7 +32,7 @@ export const LIMITS: OutboundLimits = {
 /** Creates node 1, the sender. */
 export function localNodeOf(limits: Partial<OutboundLimits> = {}): LocalNode {
   const incarnation = '00000000000000aa' as Incarnation
-  return { pid: 1, incarnation, limits: { ...LIMITS, ...limits }, endedEpochs: new EndedEpochs() }
+  return { pid: 1, incarnation, limits: { ...LIMITS, ...limits }, endedEpochs: new EndedEpochs(), bursts: new BurstMemory() }
 }
 
 /** The message that a request waits for a reply to. */

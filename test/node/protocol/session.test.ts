@@ -115,7 +115,7 @@ describe('a session', () => {
     harness.send()
     expect(harness.session).toMatchObject({ written: 0, status: 'established' })
     checkCounters(harness)
-    expect(failAll(harness.session, 'closed').map(({ outcome }) => outcome)).toEqual([
+    expect(Array.from(failAll(harness.session, 'closed'), ({ outcome }) => outcome)).toEqual([
       'unknown',
       'not-delivered',
     ])

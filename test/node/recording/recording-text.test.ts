@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { encode, messages } from '../../common/codec/samples.ts'
 import { parseRecording, renderRecording } from '../../../src/node/recording/recording-text.ts'
 import { ClusterError } from '../../../src/common/model/cluster-error.ts'
-import { DEFAULT_LIMITS } from '../../../src/common/model/limits.ts'
+import { DEFAULT_LIMITS, recordedLimitsOf } from '../../../src/common/model/limits.ts'
 import type { NodeTraceEvent } from '../../../src/node/recording/trace-event.ts'
 import type { Recording } from '../../../src/node/recording/recording.ts'
 
@@ -18,7 +18,7 @@ function recordingOf(...events: readonly NodeTraceEvent[]): Recording {
     cluster: 'orders',
     bind: 'tcp://127.0.0.1:0',
     startedAt: new Date(1_000),
-    limits: DEFAULT_LIMITS,
+    limits: recordedLimitsOf(DEFAULT_LIMITS),
     dropped: 3,
     peers: [{ pid: 2, endpoint: 'tcp://127.0.0.1:5002', link: 'up' }],
     events,

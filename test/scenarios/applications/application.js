@@ -27,7 +27,7 @@ const requestOf = (rank) =>
   rx.defineRequest({ name: `request-${rank}`, request: isAnything, reply: isAnything })
 const streamOf = (rank) =>
   rx.defineStream({ name: `stream-${rank}`, request: isAnything, value: isAnything })
-const Topic = rx.defineTopic({ name: 'topic', value: isAnything, retain: 1, retainMs: Infinity })
+const Topic = rx.defineTopic({ name: 'topic', value: isAnything, retain: 1 })
 
 const targetOf = ({ to }) => ({ any: rx.oneOf(), key: rx.oneOf({ key: 'key' }) })[to] ?? to
 const signalOf = (step, scope) => (step.hasSignal && !scope.isCleanUp ? scope.signal : undefined)

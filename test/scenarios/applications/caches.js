@@ -17,15 +17,19 @@ const Changed = rx.defineTopic({ name: 'changed', value: Number.isInteger })
 
 const hasEnded = ({ crashedMs, closingMs }) => (crashedMs ?? closingMs) !== undefined
 
-/** Starts the cache and the writes of a server. The value of a key is its latest write. */
+/**
+ * Starts the cache and the writes of a server. The value of a key is its latest write. `plain` is a
+ * second cache, which has no heartbeats.
+ */
 export function startCache(self) {
   const { node, history } = self
   const { world, database, writes } = history
-  const cache = (self.cache = { values: new Map(database), heard: new Set() })
+  const cache = (self.cache = { values: new Map(database), plain: new Map(database), heard: new Set() })
   const reload = () => (cache.values = new Map(database))
-  self.rx.listen(node, Changed, 'key', { missed: reload }).subscribe(({ msg: number }) => {
+  const missed = () => (cache.plain = new Map(reload()))
+  self.rx.listen(node, Changed, 'key', { missed }).subscribe(({ msg: number }) => {
     const { key } = writes[number]
-    cache.values.set(key, database.get(key))
+    for (const values of [cache.values, cache.plain]) values.set(key, database.get(key))
     cache.heard.add(number)
   })
   self.gapEnds(node).subscribe(reload)
@@ -63,6 +67,12 @@ export function compareCaches({ world, processes, database, writes, comparisons 
     const stale = [...database.values()]
       .filter((write) => isSettled(write) && cache.values.get(write.key) !== write)
       .filter((write) => !hasEnded(write.writer) || isHeardAgain(cache, write, writes))
+    const wasKnown = ({ number, writer }) =>
+      writes.some((one) => one.writer === writer && one.number < number && cache.heard.has(one.number))
+    const stalePlain = [...database.values()]
+      .filter((write) => isSettled(write) && cache.plain.get(write.key) !== write)
+      .filter((write) => !hasEnded(write.writer) && wasKnown(write) && isHeardAgain(cache, write, writes))
+    stale.push(...stalePlain)
     const hasGap = lacksInvalidation(cache, writes.filter(isSettled))
     comparisons.push({ self, stale, hasGap, atMs: world.nowMs })
   }

@@ -4,7 +4,6 @@ import { filter, firstValueFrom, pairwise, timer } from 'rxjs'
 import { gapEnds } from '../../../examples/services/gap-ends.js'
 import { closeProcess, runProcess } from './calm-application.js'
 import { workOf } from './simulator-internals.js'
-import { STALL_LIMITS } from './stalls.js'
 import { separates } from './wait-faults.js'
 
 /** Above the longest pause between two attempts to fetch. */
@@ -31,7 +30,7 @@ export async function calmOptions(plan, history, lifetime) {
       atMs: startMs,
       fault: { type: 'restart', isLate: true, pid },
     })),
-    limits: { ...(hasMaxStall && STALL_LIMITS), ...(isLazy && { connect: 'lazy' }) },
+    limits: { ...(!hasMaxStall && { maxStallMs: 0 }), ...(isLazy && { connect: 'lazy' }) },
   }
 }
 

@@ -27,7 +27,7 @@ export const CHECKS = {
   'store-state': 'a read sees every confirmed write, and keys go with their lease',
   watches: 'every watch sees the same changes, and each confirmed write among them',
   'maps-agree': 'once publishing stops, connected nodes have equal maps',
-  stall: 'with maxStallMs, topic messages, broadcasts and events arrive once and in order',
+  stall: 'after a stall, topic messages, broadcasts and events arrive once and in order',
   durable: 'a restart finds every change that was confirmed, or made before close()',
   'all-arrive': 'without a fault, a ready listener gets each message once, in order and live',
   'one-order': "without a fault, a publisher's topics share one order",
@@ -35,7 +35,7 @@ export const CHECKS = {
   trusted: 'with faults, whenPublished is true only after delivery, or within a limit of the manual',
   'false-ends': 'each false has a cause, and falses end within 30 s of a fault or a removal from peers',
   'fresh-caches': '30 s after a fault, caches match their database, except for writers that have ended',
-  kept: 'with maxStallMs, running nodes that have met lose no message in any split',
+  kept: 'unless maxStallMs is 0, running nodes that have met lose no message in any split',
   explained: 'without a fault, each missed, dead letter and failed call has a cause in the run',
   simulator: 'no rejection is unhandled, and the delivery guarantees hold',
 }

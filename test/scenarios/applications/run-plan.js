@@ -7,7 +7,6 @@ import { judge, nameOf } from './judges.js'
 import { operate } from './operate.js'
 import { smallerThan } from './plan.js'
 import { observeWarnings } from './simulator-internals.js'
-import { STALL_LIMITS } from './stalls.js'
 import { operateWithFaults } from './wait-faults.js'
 
 /**
@@ -22,9 +21,8 @@ export async function runPlan(plan, plant, { onStart } = {}) {
     : [startProcess, operate]
   const protocol = (node) => start(plan, history, node, plant)
   const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs ?? 1 } }
-  const limits = plan.stalls ? STALL_LIMITS : {}
   const lifetime = new Subscription()
-  const options = plan.nodes ? await calmOptions(plan, history, lifetime) : { peers: 3, limits }
+  const options = plan.nodes ? await calmOptions(plan, history, lifetime) : { peers: 3 }
   let found
   try {
     await simulateAsync({ seed: plan.seed, protocol, conditions, ...options }, (world) => {

@@ -1,6 +1,5 @@
 /** Judges the results of `whenPublished` in a run with faults. */
 import { judgeComparisons } from './caches.js'
-import { STALL_LIMITS } from './stalls.js'
 import { separates } from './wait-faults.js'
 
 /** How long falses may outlast their fault. */
@@ -13,6 +12,8 @@ const NEXT_CALL_MS = 3_000
 const SYNC_MS = 500
 /** The earliest time at which a silent member on a bus is forgotten. */
 const FORGOTTEN_MS = 18_000
+/** The default of `maxStallMs`. */
+const MAX_STALL_MS = 300_000
 
 const isFault = ({ kind }) => kind !== 'close'
 const keepsMessages = ({ hasMaxStall }) => hasMaxStall
@@ -120,7 +121,7 @@ function explains(trouble, wait, history, plan) {
   const isPeer = wait.peers.has(self.node.pid)
   // A first search cannot tell that this peer has ended, except where NATS says that it is absent.
   if (wait.isInSearch && isPeer && (plan.network !== 'lazy' || kind === 'vanish')) return true
-  const isKept = keepsMessages(plan) && wait.startMs < endMs + STALL_LIMITS.maxStallMs + RECOVERY_MS
+  const isKept = keepsMessages(plan) && wait.startMs < endMs + MAX_STALL_MS + RECOVERY_MS
   return isKept && (isPeer || wait.isAlone)
 }
 

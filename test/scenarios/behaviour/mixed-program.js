@@ -4,7 +4,7 @@ import { EMPTY, NEVER, map, of, startWith } from 'rxjs'
 
 const isAnything = () => true
 const Events = rx.defineTopic({ name: 'events', value: isAnything })
-const Flags = rx.defineTopic({ name: 'flags', value: isAnything, retain: 1, retainMs: Infinity })
+const Flags = rx.defineTopic({ name: 'flags', value: isAnything, retain: 1 })
 const Online = rx.definePresence({ name: 'online', value: isAnything })
 const Echo = rx.defineRequest({ name: 'echo', request: isAnything, reply: isAnything })
 

@@ -3,7 +3,7 @@ import { BehaviorSubject, isObservable, of } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import * as rx from '../../../src/index.ts'
-import { AnyNews, AnyOnline, AnyWork, Anything, cluster } from './cluster.ts'
+import { AnyNews, AnyOnline, AnyWork, Anything, cluster, publishAny } from './cluster.ts'
 import { withBus } from './simulated-bus.ts'
 import { warningsOf } from './warnings-of.ts'
 import { allowWarnings } from '../../warnings.ts'
@@ -102,7 +102,7 @@ describe('a refused publication', () => {
         const refused: [rx.TopicDefinition, unknown][] = [[AnyNews, new Set()], [Kept, 'x'.repeat(30_000)], [Wide, [new Map()]]]
         for (const [topic, value] of [...refused, ...refused]) {
           on(2, (node) => rx.listen(node, topic), 500)
-          expect(world.as(1, (node) => rx.publishOne(node, topic, 'new', value))).toBeUndefined()
+          world.as(1, (node) => publishAny(node, topic, 'new', value))
         }
         world.run(100)
         expect(letters).toHaveLength(6)
@@ -126,7 +126,7 @@ describe('a refused publication', () => {
     const warnings = spyOnWarnings()
     cluster((on, world) => {
       on(2, (node) => rx.listen(node, AnyNews))
-      world.as(1, (node) => rx.publishOne(node, AnyNews, 'new', new Set()))
+      world.as(1, (node) => publishAny(node, AnyNews, 'new', new Set()))
       world.run(100)
     })
     expect(warnings()).toEqual([expect.stringMatching(/^a real node 1 would warn: .* topic "news"/)])
@@ -161,7 +161,7 @@ describe('an Observable', () => {
     cluster((on, world) => {
       const heard = on(2, (node) => rx.listen(node, topic))
       const dead = on(1, (node) => node.deadLetters)
-      for (const value of [state, { value: state }]) world.as(1, (node) => rx.publishOne(node, topic, 'a', value))
+      for (const value of [state, { value: state }]) world.as(1, (node) => publishAny(node, topic, 'a', value))
       world.run(500)
       expect(heard.values.map(({ msg }) => msg)).toStrictEqual([{}])
       expect(dead.values).toMatchObject([{ detail: expect.stringContaining('msg.value: cannot carry an Observable') }])

@@ -1,13 +1,15 @@
 /** A simulated cluster, and the definitions that the tests of this folder share. */
 import * as t from 'io-ts'
-import { type Observable, type Subscription } from 'rxjs'
+import { type Observable, type Subscription, of } from 'rxjs'
 import {
   type ClusterNode,
   type PresenceUpdate,
+  type TopicDefinition,
   definePresence,
   defineRequest,
   defineStream,
   defineTopic,
+  publish,
 } from '../../../src/index.ts'
 import { type SimulationOptions, type World, simulate } from '../../../src/testing.ts'
 
@@ -73,4 +75,9 @@ export function viewOf(updates: readonly PresenceUpdate[]): string[] {
     }
   }
   return [...view.values()].toSorted()
+}
+
+/** Publishes a value through the operator, which does not throw if the value is refused. */
+export function publishAny(node: ClusterNode, topic: TopicDefinition, subject: string, value: unknown) {
+  of(value).pipe(publish(node, topic, subject)).subscribe()
 }

@@ -132,8 +132,8 @@ describe('streams, topics, services and presence', () => {
 
       world.heal()
       world.run(6_000)
-      expect(all.missed).toEqual([{ pid: 2, reason: 'lost' }])
-      expect(msgs(all.heard).at(-1)).toBeGreaterThan(200)
+      expect(all.missed).toMatchObject(upTo(2).map(() => ({ pid: 2, reason: 'lost' })))
+      expect(msgs(all.heard).slice(0, 200)).toEqual(upTo(200))
       expect([all.view(), keyed(on, 1).flatMap(msgs)]).toEqual([['one=1', 'two=2'], owners])
       expect(on(1, (node) => observe(node, 2, Numbers, 0), 250).values).toEqual([0, 1])
     }),
@@ -222,22 +222,24 @@ describe('streams, topics, services and presence', () => {
       on(1, (node) => request(node, oneOf(), Work, 0)),
       on(2, (node) => source.pipe(track(node, AnyOnline, 'two'))),
     ].map(({ end }) => end)
-    expect([stream.values, msgs(heard), viewOf(present.values)]).toEqual([[1], [1], []])
-    return { ends, rejected, dead: dead.values.map(({ reason }) => reason) }
+    expect([stream.values, msgs(heard)]).toEqual([[1], [1]])
+    return { ends, rejected, view: viewOf(present.values), dead: dead.values.map(({ reason }) => reason) }
   }
 
   it('source or handler fails', () =>
     cluster((on) => {
-      const { ends } = withSecond(
+      const { ends, view } = withSecond(
         on,
         throwError(() => Object.assign(new Error('x'), { code: 'MINE' })),
       )
       expect(ends).toEqual(['REMOTE_ERROR MINE', 'MINE', 'REMOTE_ERROR MINE', 'MINE'])
+      expect(view).toEqual([])
     }))
 
   it('schema mismatch', () =>
     cluster((on) => {
-      const { ends, rejected } = withSecond(on, of('text'))
+      const { ends, rejected, view } = withSecond(on, of('text'))
+      expect(view).toEqual([])
       expect(ends).toEqual(['REPLY_INVALID', 'complete', 'REPLY_INVALID', 'open'])
       expect(rejected).toEqual(upTo(2).map(() => 'msg: expected number, got "text"'))
       on(3, (node) => serve(node, { ...Numbers, request: Work.request }, () => []))
@@ -257,14 +259,15 @@ describe('streams, topics, services and presence', () => {
   ])('a value that is %s', (reason, value) =>
     cluster(
       (on) => {
-        const { ends, dead } = withSecond(on, of(value))
+        const { ends, dead, view } = withSecond(on, of(value))
+        expect(view).toEqual(['two=1'])
         expect(ends).toEqual([
           'REMOTE_ERROR NOT_DELIVERED',
           'complete',
           'REMOTE_ERROR REPLY_NOT_SENT',
-          'NOT_DELIVERED',
+          'open',
         ])
-        expect(dead).toEqual([reason])
+        expect(dead).toEqual([reason, reason])
         expect(on(1, (node) => request(node, oneOf(), AnyWork, value)).error?.cause).toMatchObject({
           reason,
         })

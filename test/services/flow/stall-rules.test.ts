@@ -6,7 +6,6 @@ import type { World } from '../../../src/testing.ts'
 import { collectWarnings } from '../../habits/kit.ts'
 import { News, cluster, upTo } from './cluster.ts'
 
-const limits = { maxStallMs: 60_000 }
 /** Long enough to count as a stall, and too short for a loss. */
 const SHORT_STALL_MS = 4_000
 
@@ -28,7 +27,7 @@ function heardThrough(faults: (world: World) => void) {
       faults(world)
       world.run(5_000)
     },
-    { peers: 4, limits },
+    { peers: 4 },
   )
   return heard
 }
@@ -68,7 +67,6 @@ describe('StallClock.mayHaveBeenLost', () => {
         on(1, (node) => interval(200).pipe(take(3), rx.publish(node, News, 'a')), 1_000)
         expect([values.map(({ msg }) => msg), gaps]).toEqual([upTo(3), []])
       },
-      { limits },
     ))
 
   it('a short stall is not blamed for the crash of a publisher', () => {

@@ -49,7 +49,7 @@ function onWaking<T>(on: On, world: World, calls: (node: rx.ClusterNode) => Obse
 describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
   function run(body: (on: On, world: World) => void, peers = 2) {
     if (kind === 'bus') withBus({ hasRoster: true })
-    cluster(body, { peers, limits: { maxStallMs: 60_000, callsAfterStall: 'wait' } })
+    cluster(body, { peers })
   }
 
   describe.each(Object.entries(CALLS))('%s', (_, call) => {
@@ -272,7 +272,7 @@ it('a call that waits for a provider until a second stall blames no other provid
       expect(waiting.end).toBe('OVERLOADED')
       expect(waiting.error?.message).toContain('after a stall of this process')
     },
-    { peers: 3, limits: { maxStallMs: 60_000, callsAfterStall: 'wait' } },
+    { peers: 3 },
   )
 })
 
@@ -288,12 +288,12 @@ it.each(Object.entries(CALLS))('after a short stall, %s needs no answer to leave
       world.run(100)
       expect(handled).toEqual([-1, 0])
     },
-    { peers: 2, limits: { callsAfterStall: 'wait' } },
+    { peers: 2, limits: { maxStallMs: 0 } },
   ),
 )
 
-describe.each(Object.entries(CALLS))('after a long stall, by default, %s', (_, call) => {
-  const options = { peers: 2, limits: { maxStallMs: 60_000 } }
+describe.each(Object.entries(CALLS))('after a long stall, with callsAfterStall: send, %s', (_, call) => {
+  const options = { peers: 2, limits: { callsAfterStall: 'send' } } as const
 
   it('needs no answer to leave', () =>
     cluster((on, world) => {

@@ -40,6 +40,11 @@ export interface DeadEntry {
   readonly detail?: string
 }
 
+/** A list of dead entries. It may create them only as it is read, because it can be very long. */
+export interface DeadEntries extends Iterable<DeadEntry> {
+  readonly length: number
+}
+
 /** The entries that one protocol step has finished, as delivered or dead. */
 export interface Settlement {
   /** The number of delivered entries. */
@@ -48,7 +53,7 @@ export interface Settlement {
   readonly receipts: readonly Entry[]
   /** The delivered entries of at least `SEPARATE_PART_BYTES`: their memory can be reused. */
   readonly large: readonly Entry[]
-  readonly dead: readonly DeadEntry[]
+  readonly dead: DeadEntries
 }
 
 /**
@@ -75,6 +80,29 @@ export function deadEntry(
   detail?: string,
 ): DeadEntry {
   return detail === undefined ? { entry, reason, outcome } : { entry, reason, outcome, detail }
+}
+
+/** Returns a list that applies `toDead` to each entry as it is read. */
+export function deadEntriesOf(
+  entries: readonly Entry[],
+  toDead: (entry: Entry) => DeadEntry,
+): DeadEntries {
+  return {
+    length: entries.length,
+    *[Symbol.iterator]() {
+      for (const entry of entries) yield toDead(entry)
+    },
+  }
+}
+
+export function concatDead(first: DeadEntries, second: DeadEntries): DeadEntries {
+  return {
+    length: first.length + second.length,
+    *[Symbol.iterator]() {
+      yield* first
+      yield* second
+    },
+  }
 }
 
 export const NOTHING_DELIVERED: Settlement = {

@@ -81,15 +81,14 @@ export class QueueIndex {
     return offsets.sort((one, other) => one - other)
   }
 
-  /**
-   * Updates the index after the slot at `offset` was removed, which lowers all later offsets by
-   * one.
-   */
-  closeUp(offset: number): void {
-    if (offset === 0) return this.#setTime(this.#front++, Infinity)
-    const position = this.#front + offset
-    this.#positionsEnd = Math.min(this.#positionsEnd, position)
-    while (this.#timesEnd > position) this.#setTime(--this.#timesEnd, Infinity)
+  /** Updates the index after the first slot has left the queue. */
+  advance(): void {
+    this.#setTime(this.#front++, Infinity)
+  }
+
+  /** Removes the item at `offset` from the index. */
+  remove(offset: number): void {
+    if (this.#front + offset < this.#timesEnd) this.#setTime(this.#front + offset, Infinity)
   }
 
   #timeOf(node: number): number {

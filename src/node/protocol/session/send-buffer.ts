@@ -4,13 +4,13 @@
  *     head
  *      ▼
  *      u u u · · q q · q
- *      │     │   └ queued, with holes where items have left a long queue
+ *      │     │   └ queued, with holes where items have left out of order
  *      │     └ a gap, where items were dropped or removed
  *      └ unacked
  *
- * Sending an item moves it across the gap. `retain`, `findQueued`, `removeSent`, `requeueSent`, the
- * `drain` methods and sending out of order take linear time. Removing or expiring a queued item
- * takes logarithmic time on average, and every other operation constant time.
+ * Sending an item moves it across the gap. `retain`, `removeSent`, `requeueSent` and the `drain`
+ * methods take linear time. Removing or expiring a queued item takes logarithmic time on average,
+ * and every other operation constant time on average.
  */
 import { type Expiring, QueueIndex } from './queue-index.ts'
 
@@ -25,6 +25,8 @@ const SLOTS_KEPT_MAX = 16_384
  * a `QueueIndex`.
  */
 const SCANNED_MAX = 64
+/** A step that takes linear time must serve about one in this many items, to be cheap on average. */
+const AMORTIZED_OVER = 16
 
 /** A range of indices, from `from` (inclusive) to `to` (exclusive). */
 export interface IndexRange {
@@ -37,11 +39,10 @@ export class SendBuffer<T> {
   #slots: (T | undefined)[] = NO_SLOTS
   #head = 0
   #gap = 0
-  /**
-   * The number of empty slots within the queue. They occur only while `#index` is set, and never at
-   * the front.
-   */
+  /** The number of empty slots within the queue. They are never at the front. */
   #holes = 0
+  /** The index at which `findQueued` continues, because no earlier item matches. */
+  #searched = 0
   /**
    * Built at the first search of a long queue, and dropped when the queue is compacted or empty.
    */
@@ -77,24 +78,27 @@ export class SendBuffer<T> {
     this.queued++
   }
 
-  /** Returns the index of the first queued item for which `matches` returns true, or `queueEnd`. */
+  /**
+   * Returns the index of the first queued item for which `matches` returns true, or `queueEnd`.
+   * Every call must pass the same predicate.
+   */
   findQueued(matches: (item: T) => boolean): number {
-    for (let index = 0; index < this.queueEnd; index++) {
-      const item = this.queuedAt(index)
-      if (item !== undefined && matches(item)) return index
+    for (; this.#searched < this.queueEnd; this.#searched++) {
+      const item = this.queuedAt(this.#searched)
+      if (item !== undefined && matches(item)) break
     }
-    return this.queueEnd
+    return this.#searched
   }
 
   /** Moves the queued item at `index` to the end of the unacked items. */
   markSent(index = 0): void {
-    if (index > 0) this.#promote(index)
+    if (index > 0) return this.#overtake(index)
     if (this.#gap > 0) this.#put(this.unacked, this.#remove(this.unacked + this.#gap))
     this.unacked++
     this.queued--
-    if (this.#index === undefined) return
-    this.#index.closeUp(index)
-    this.#skipHoles()
+    this.#advance()
+    if (this.#holes > 0) this.#skipHoles()
+    else if (this.queued === 0) this.#index = undefined
   }
 
   /** Removes and returns the first unacked item; there must be one. */
@@ -125,7 +129,7 @@ export class SendBuffer<T> {
     const item = this.#remove(this.unacked + this.#gap) as T
     this.queued--
     this.#gap++
-    this.#index?.closeUp(0)
+    this.#advance()
     this.#skipHoles()
     return item
   }
@@ -141,7 +145,10 @@ export class SendBuffer<T> {
 
   /** Removes the queued items that have expired. @returns them in order, and the next expiry time */
   removeExpired(this: SendBuffer<T & Expiring>, nowMs: number): [expired: T[], nextMs: number] {
-    const index = this.#indexIfLong()
+    // Scan the queue if two samples suggest that much of it has expired, which is then faster.
+    const step = Math.floor(this.queueEnd / AMORTIZED_OVER)
+    const isExpired = (at: number): boolean => (this.queuedAt(at)?.expiresAtMs ?? Infinity) <= nowMs
+    const index = isExpired(step) && isExpired(2 * step) ? undefined : this.#indexIfLong()
     if (index !== undefined) return [this.#leaveHoles(index.takeExpired(nowMs)), index.earliestMs]
     let nextMs = Infinity
     const expired = this.retain(({ expiresAtMs }) => {
@@ -163,7 +170,7 @@ export class SendBuffer<T> {
       else dropped.push(item)
     }
     this.queued = kept
-    this.#holes = 0
+    this.#holes = this.#searched = 0
     this.#index = undefined
     if (kept === 0) this.#onEmptied()
     return dropped
@@ -171,7 +178,9 @@ export class SendBuffer<T> {
 
   /** Moves the unacked items back to the front of the queue. */
   requeueSent(): void {
-    if (this.#gap > 0 || this.#index !== undefined) this.#resize(this.#slots.length)
+    this.#compact()
+    if (this.#gap > 0) this.#resize(this.#slots.length, 0)
+    this.#searched = 0
     this.queued += this.unacked
     this.unacked = 0
   }
@@ -207,19 +216,30 @@ export class SendBuffer<T> {
     while (this.#holes > 0 && this.queuedAt(0) === undefined) {
       this.#holes--
       this.#gap++
-      this.#index?.closeUp(0)
+      this.#advance()
     }
     this.#onEmptied()
   }
 
-  /** Moves the queued item at `index` to the front. */
-  #promote(index: number): void {
-    const from = this.unacked + this.#gap
-    const item = this.#remove(from + index)
-    for (let behind = index; behind > 0; behind--) {
-      this.#put(from + behind, this.#remove(from + behind - 1))
+  /** Updates the searches after the first slot has left the queue. */
+  #advance(): void {
+    this.#index?.advance()
+    if (this.#searched > 0) this.#searched--
+  }
+
+  /** Moves the queued item at `index` into the gap, as the last unacked item, and leaves a hole. */
+  #overtake(index: number): void {
+    if (this.#gap === 0) {
+      const gap = Math.ceil(this.length / AMORTIZED_OVER)
+      const fits = this.unacked + gap + this.queueEnd <= this.#slots.length
+      this.#resize((fits ? 1 : 2) * this.#slots.length, gap)
     }
-    this.#put(from, item)
+    this.#put(this.unacked, this.#remove(this.unacked + this.#gap + index))
+    this.#index?.remove(index)
+    this.unacked++
+    this.#gap--
+    this.queued--
+    this.#holes++
   }
 
   #slot(index: number): number {
@@ -247,19 +267,27 @@ export class SendBuffer<T> {
   #grow(): void {
     // If at least half the slots are free, compact the buffer instead of growing it.
     const { length } = this.#slots
-    this.#resize(this.length * 2 <= length && length > 0 ? length : Math.max(SLOTS_MIN, length * 2))
+    this.#compact()
+    this.#resize(
+      this.length * 2 <= length && length > 0 ? length : Math.max(SLOTS_MIN, length * 2),
+      0,
+    )
   }
 
-  /** Copies all items to `size` new slots, without a gap or a hole. */
-  #resize(size: number): void {
-    if (this.#index !== undefined) this.retain(() => true)
+  /** Closes the holes, and drops the index. */
+  #compact(): void {
+    if (this.#index !== undefined || this.#holes > 0) this.retain(() => true)
+  }
+
+  /** Copies all items to `size` new slots, with `gap` free slots before the queue. */
+  #resize(size: number, gap: number): void {
     const slots = new Array<T | undefined>(size)
     for (let index = 0; index < this.unacked; index++) slots[index] = this.at(index)
-    for (let index = 0; index < this.queued; index++) {
-      slots[this.unacked + index] = this.queuedAt(index)
+    for (let index = 0; index < this.queueEnd; index++) {
+      slots[this.unacked + gap + index] = this.queuedAt(index)
     }
     this.#slots = slots
     this.#head = 0
-    this.#gap = 0
+    this.#gap = gap
   }
 }

@@ -4,12 +4,19 @@
  */
 import { SEPARATE_PART_BYTES } from '../../../common/codec/bytes/parts.ts'
 import type { DeadReason } from '../../../common/model/dead-letter.ts'
-import type { DeadEntry, Entry, Settlement } from './entries.ts'
+import type { DeadEntries, DeadEntry, Entry, Settlement } from './entries.ts'
 import type { Rejection, SequenceRange, SessionReport } from '../wire/frames.ts'
 import { type OutboundSession, nextSequence } from './outbound-session.ts'
 import { SequenceSet } from './sequence-set.ts'
 import type { IndexRange } from './send-buffer.ts'
-import { InDoubt, NOTHING_DELIVERED, deadEntry, outcomeOf } from './entries.ts'
+import {
+  InDoubt,
+  NOTHING_DELIVERED,
+  concatDead,
+  deadEntriesOf,
+  deadEntry,
+  outcomeOf,
+} from './entries.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { isReply, sizeOf } from '../wire/entry.ts'
 
@@ -185,9 +192,11 @@ export function requeueInDoubt(session: OutboundSession): void {
 }
 
 /** Fails the unacked entries with the outcome `unknown`. */
-export function failUnacked(session: OutboundSession, reason: DeadReason): DeadEntry[] {
+export function failUnacked(session: OutboundSession, reason: DeadReason): DeadEntries {
   session.unackedBytes = 0
-  return session.buffer.drainUnacked().map((entry) => deadEntry(entry, reason, 'unknown'))
+  return deadEntriesOf(session.buffer.drainUnacked(), (entry) =>
+    deadEntry(entry, reason, 'unknown'),
+  )
 }
 
 /**
@@ -203,13 +212,14 @@ export function failRejected(session: OutboundSession, detail: string): DeadEntr
 }
 
 /** Ends the session and fails all its entries. Unacked entries get the outcome `unknown`. */
-export function failAll(session: OutboundSession, reason: DeadReason): DeadEntry[] {
+export function failAll(session: OutboundSession, reason: DeadReason): DeadEntries {
   session.localNode.endedEpochs.add(session.to, session.epoch)
   const unacked = failUnacked(session, reason)
   session.queuedBytes = 0
   session.queuedReplies = 0
-  const queued = session.buffer.drainQueued()
-  return unacked.concat(
-    queued.map((entry) => deadEntry(entry, reason, outcomeOf(session.inDoubt, entry))),
+  session.burst?.shrinkTo(0)
+  const queued = deadEntriesOf(session.buffer.drainQueued(), (entry) =>
+    deadEntry(entry, reason, outcomeOf(session.inDoubt, entry)),
   )
+  return concatDead(unacked, queued)
 }

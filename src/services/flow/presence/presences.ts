@@ -40,6 +40,8 @@ export class Presences implements RecordIndex, SubscribersHost, Emitter {
   readonly slicer: TimeSlicer
   /** Emits each record that a peer has explicitly removed, before subscribers see it leave. */
   readonly withdrawn = new Subject<DirectoryRecord>()
+  /** The subscriptions of `track` whose latest value was refused. */
+  readonly refused = new Set<{ readonly name: string; readonly key: string }>()
   readonly #mesh: Mesh
   readonly #counters: FlowCounters
   readonly #rooms = new Map<string, Room>()

@@ -22,8 +22,8 @@ interface Batch {
 
 /**
  * The encoded messages (cells) that were sent to a peer. They are kept until their packet is
- * acknowledged, to become dead letters if the peer is lost. With `maxStallMs`, they are kept for a
- * replay until a `receipt` confirms delivery, because a peer also acknowledges packets that it
+ * acknowledged, to become dead letters if the peer is lost. If the peer can resume, they are
+ * kept for a replay until a `receipt` confirms delivery, because a peer also acknowledges packets that it
  * discards.
  */
 export class SentCells {

@@ -37,6 +37,9 @@ export type Stamps = readonly [stamp: number, previous: number]
 /** The position of each field in the array. */
 const AT = { name: 0, subject: 1, value: 2, headers: 3, stamp: 4, previous: 5, cleared: 6 } as const
 
+/** The first byte of a MessagePack array with two items. */
+const ARRAY_OF_TWO = 0x92
+
 /** The path by which the codec's error messages refer to the message's value. */
 export const VALUE_PATH = `msg[${AT.value}]`
 
@@ -101,6 +104,11 @@ export function listenedTopicIn(fields: TopicFields): string {
 export function dropCountIn(fields: TopicFields): number | undefined {
   const count = fields[AT.subject]
   return isCount(count) ? count : undefined
+}
+
+/** Returns whether an encoded message of this node is a drop count, without decoding it. */
+export function isDropCount({ memory, start }: Bytes): boolean {
+  return memory[start + LENGTH_BYTES] === ARRAY_OF_TWO
 }
 
 export function subjectIn(fields: TopicFields): unknown {

@@ -1,6 +1,6 @@
 /** Builds the config of a simulated cluster. */
 import type { Config, Member } from '../../../node/config/config.ts'
-import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
+import { DEFAULT_LIMITS, bufSizeMarkOf } from '../../../common/model/limits.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { SimulationOptions } from '../world.ts'
 import { defined } from '../../../common/base/defined.ts'
@@ -22,6 +22,7 @@ export function simConfig(pids: readonly Pid[], { limits }: SimulationOptions): 
   return {
     ...DEFAULT_LIMITS,
     ...defined(limits),
+    ...bufSizeMarkOf(limits),
     cluster: 'simulation',
     members: new Map(members),
     insecure: true,

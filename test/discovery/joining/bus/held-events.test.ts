@@ -17,7 +17,7 @@ it('a service that stalls before its first event gets all, although its patterns
     onTestFinished(() => spy.mockRestore())
   }
   return simulateAsync(
-    { peers: 3, connected: true, limits: { maxStallMs: 60_000 } },
+    { peers: 3, connected: true },
     async (world) => {
       const client = world.as(1, (node) => new ClusterClient({ node }))
       const heard: number[] = []

@@ -24,12 +24,11 @@ async function join(url: string, options: Partial<rx.JoinOptions> = {}) {
 }
 
 withNats('instances on NATS', { timeout: 90_000 }, () => {
-  it('keeps messages and Nest events through an outage of the server with maxStallMs', async () => {
+  it('keeps messages and Nest events through an outage of the server', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
     onTestFinished(() => warn.mockRestore())
     const nats = await server()
-    const options = { maxStallMs: 300_000 }
-    const [node, other] = await Promise.all([join(nats.url, options), join(nats.url, options)])
+    const [node, other] = await Promise.all([join(nats.url), join(nats.url)])
     expect(warn.mock.calls).toEqual([])
     const News = rx.defineTopic({ name: 'news', value: z.number() })
     const heard = { messages: [] as number[], events: [] as number[] }

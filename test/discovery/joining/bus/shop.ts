@@ -5,7 +5,7 @@ import * as rx from '../../../../src/index.ts'
 import type { Replica } from '../deployment.ts'
 
 export const anything = z.any()
-export const Counts = rx.defineTopic({ name: 'counts', value: anything, retain: 1, retainMs: Infinity })
+export const Counts = rx.defineTopic({ name: 'counts', value: anything, retain: 1 })
 export const News = rx.defineTopic({ name: 'news', value: anything })
 export const Online = rx.definePresence({ name: 'online', value: anything })
 export const Add = rx.defineRequest({ name: 'add', request: anything, reply: anything })

@@ -26,7 +26,7 @@ function count(replica: Replica, total: number): void {
 
 /** Four instances send each other 100 numbers. */
 function open(bus: BusDeployment) {
-  const all = bus.joinAll([1, 2, 3, 4], KEEPING)
+  const all = bus.joinAll([1, 2, 3, 4])
   const heard = all.map(hear)
   for (const one of all) count(one, 100)
   bus.world.run(2_000)
@@ -147,7 +147,7 @@ it('an instance that wakes, publishes and closes at once loses nothing', () =>
 it.each([
   ['kill', KEEPING, true],
   ['close', KEEPING, false],
-  ['kill', {}, false],
+  ['kill', { maxStallMs: 0 }, false],
 ] as const)(
   'after the %s of a listener with %j, a bounded queue is kept for a time: %s',
   (end, options, isKept) =>
@@ -189,15 +189,15 @@ it('the log of an instance with a bus topic does not say that all has arrived', 
     ])
   }))
 
-it('advises maxStallMs after a stall without it', () =>
+it('with maxStallMs: 0, warns after a stall', () =>
   onBus((bus, world) => {
-    const [sender, listener] = bus.joinAll([1, 2])
+    const [sender, listener] = bus.joinAll([1, 2], { maxStallMs: 0 })
     record(listener, (node) => rx.listen(node, News))
     count(sender, 40)
     world.run(2_000)
     bus.block(listener, 15_000)
     world.run(25_000)
-    expect(listener.warnings).toEqual([expect.stringContaining('set maxStallMs')])
+    expect(listener.warnings).toEqual([expect.stringContaining('may have missed messages')])
   }))
 
 it('a peer never counts as gone if the links end some seconds after a short pause', () =>

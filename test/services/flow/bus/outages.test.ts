@@ -187,7 +187,7 @@ describe.each([
     }))
 })
 
-it('without a roster, maxStallMs keeps the messages for a paused listener', () => {
+it('without a roster, the messages are kept for a paused listener', () => {
   withBus({ isOnHosts: true })
   cluster(
     (on, world) => {
@@ -200,7 +200,6 @@ it('without a roster, maxStallMs keeps the messages for a paused listener', () =
       world.run(10_000)
       expect(heard.values.map(({ msg }) => msg)).toEqual(upTo(60))
     },
-    { limits: { maxStallMs: 60_000 } },
   )
 })
 

@@ -21,6 +21,7 @@ describe('History', () => {
       const [forgotten, dropped]: [string[], string[]] = [[], []]
       const history = new History(limits, { changed: (subject, last) => last ?? forgotten.push(subject) })
       let model: [subject: string, entries: Entry[]][] = []
+      let cleared: Entry[] = []
       const bytes = () => model.reduce((sum, [, all]) => all.reduce((part, one) => part + 510 + one.cell.end, sum + 768), 0)
       const young = (all: Entry[], nowMs: number) => all.filter(({ bornMs }) => nowMs - bornMs < limits.ageMs)
       const [seen, expected]: [string[], string[]] = [[], []]
@@ -36,7 +37,11 @@ describe('History', () => {
           model = [...model.filter(([name]) => name !== subject), [subject, [...(at < 0 ? [] : all.slice(at, at + 1)), ...all.slice(at + 1).slice(-limits.count)]]]
         }
         const prune = () => (model = model.filter(([name, all]) => all.length > 0 || !dropped.push(name)))
-        for (; bytes() > limits.bytes; prune()) model[0]?.[1].shift()
+        const holderOf = (tombstone: Entry) => model.find(([, all]) => all[0] === tombstone)
+        for (cleared.push(one); bytes() > limits.bytes; prune()) {
+          cleared = cleared.filter((other) => other.isTombstone && holderOf(other))
+          ;(cleared[0] ? holderOf(cleared[0]) : model[0])?.[1].shift()
+        }
         if (dice(6) === 0) {
           history.expire(nowMs)
           model = model.map(([name, all]) => [name, young(all.slice(-1), nowMs).length === 0 ? [] : young(all, nowMs)])

@@ -27,7 +27,7 @@ function tools(on: On, world: World, limits: object) {
       )?.[1],
     )
   const set = (pid: number, subject: string, value: unknown) =>
-    world.as(pid, (node) => rx.publishOne(node, Topic, subject, value as number))
+    world.as(pid, (node) => rx.publishOne(node, { ...Topic, value: z.unknown() }, subject, value))
   const clear = (pid: number, subject: string) =>
     world.as(pid, (node) => rx.clearRetained(node, Topic, subject))
   const open = (pid: number, pattern = '>', ms = 1_000, options = {}) => {
@@ -418,17 +418,14 @@ describe('the limits', () => {
     ))
 
   it.each([
-    [{}, 1],
+    [{}, 2],
     [{ retainMs: 86_400_000 }, 0],
-  ])('with %j, the age causes %i warnings', (limits, count) =>
+  ])('with %j, %i of two values are left after a day', (limits, count) =>
     lots(
-      ({ world, set, metric, warnings }) => {
+      ({ world, set, metric }) => {
         for (const subject of 'ab') set(1, subject, 1)
         world.run(86_401_000)
-        expect([metric(1, 'bytes'), warnings.splice(0)]).toEqual([
-          0,
-          upTo(count).map(() => expect.stringContaining('set retainMs')),
-        ])
+        expect(metric(1, 'subjects')).toBe(count)
       },
       limits,
       { peers: 1 },
@@ -554,3 +551,19 @@ it.each([
     { peers: 2, limits: { connect: 'lazy', idleMs: 400, bufBytes: 4_096, maxMessageBytes: 4_096 } },
   )
 })
+
+it('a burst of cleared subjects evicts no value, and warns that a cleared one may return', () =>
+  lots(
+    ({ world, open, set, clear, warnings }) => {
+      const maps = [open(1), open(2)]
+      set(1, 'flag', 1)
+      for (const number of upTo(100)) {
+        set(1, `job${number}`, 1)
+        clear(1, `job${number}`)
+      }
+      world.run(5_000)
+      expect(maps.map(({ live }) => [...live.values])).toEqual([[['flag', 1]], [['flag', 1]]])
+      expect(warnings.splice(0)).toEqual([expect.stringContaining('"job0", whose value may return')])
+    },
+    { retainBytes: 20_000 },
+  ))

@@ -8,7 +8,7 @@ import { Handover } from '../../../../src/services/flow/retained/closing/handove
 import { KEEPERS } from '../../../../src/services/flow/retained/fetching/fetch.ts'
 import { retainedTopicOf } from '../../../../src/services/flow/retained/retained-topics.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
-import { type On, cluster, upTo } from '../cluster.ts'
+import { type On, cluster, publishAny, upTo } from '../cluster.ts'
 
 const Lines = rx.defineTopic({ name: 'lines', value: t.unknown, retain: 3, retainMs: 60_000 })
 
@@ -179,10 +179,10 @@ it('a publisher follows its subjects, and all once it has more than 256', () =>
 
 it('a message that cannot be encoded, or fetched later, is a dead letter and is not kept', () =>
   retaining(
-    ({ on, kept, say }) => {
+    ({ on, world, kept, say }) => {
       const letters = on(1, (node) => node.deadLetters)
-      say(1, ['set'], new Set())
-      say(1, ['large'], new Uint8Array(4_000))
+      world.as(1, (node) => publishAny(node, Lines, 'set', new Set()))
+      world.as(1, (node) => publishAny(node, Lines, 'large', new Uint8Array(4_000)))
       say(1, ['small'], new Uint8Array(3_950))
       expect(letters.values).toMatchObject([
         { reason: 'not-encodable' },

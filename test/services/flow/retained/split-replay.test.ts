@@ -33,7 +33,7 @@ it.each([
       expect(heard.map(({ msg }) => msg)).toEqual(['before', 'kept', 'live'])
       world.resume(stalled)
     },
-    { peers: 4, limits: { maxStallMs: 60_000 } },
+    { peers: 4 },
   ),
 )
 
@@ -62,7 +62,7 @@ it('live messages do not wait for an open fetch from a node that went silent bef
       expect(heard.map(({ msg }) => msg)).toEqual(['kept', 'live'])
       world.resume(3)
     },
-    { peers: 4, limits: { maxStallMs: 60_000 } },
+    { peers: 4 },
   ))
 
 it('a replay does not wait for a fetch from a third node', () =>
@@ -88,7 +88,7 @@ it('a replay does not wait for a fetch from a third node', () =>
       world.run(500)
       expect(heard.map(({ msg }) => msg)).toEqual(['kept'])
     },
-    { peers: 4, limits: { maxStallMs: 60_000 } },
+    { peers: 4 },
   ))
 
 it.each([
@@ -123,5 +123,5 @@ it.each([
       world.run(30_000)
       expect(rows.values.size).toBe(count)
     },
-    { peers: 4, limits: { maxStallMs: 60_000 } },
+    { peers: 4 },
   ))

@@ -6,7 +6,7 @@ import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
 import { allowWarnings } from '../../../warnings.ts'
-import { AnyNews, type On, cluster, upTo } from '../cluster.ts'
+import { AnyNews, type On, cluster, publishAny, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 
 const Seats = rx.defineTopic({ name: 'seats', value: z.unknown(), retain: 1, retainBytes: 20_000_000 })
@@ -124,7 +124,7 @@ it('emits false for each subject whose latest write was refused, until it is wri
     const { follow, write, wait } = tools(on, world)
     follow(2)
     for (const subject of ['a', 'b', 'c']) write(subject, 1)
-    for (const subject of ['a', 'b', 'new']) write(subject, new Set())
+    for (const subject of ['a', 'b', 'new']) world.as(1, (node) => publishAny(node, Seats, subject, new Set()))
     write('c', 2)
     const results = ['a', 'b', 'new', 'never', 'c'].map((subject) => wait(subject)?.[0])
     expect(results).toEqual([false, false, false, false, true])

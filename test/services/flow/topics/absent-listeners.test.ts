@@ -8,7 +8,7 @@ import { withBus } from '../simulated-bus.ts'
 /** These leave `peers` like the pids that `joinCluster` chooses. */
 const CHOSEN = [1_001, 1_002, 1_003]
 const FIXED = [1, 2, 3]
-const STALLS = { maxStallMs: 300_000 }
+const OFF = { maxStallMs: 0 }
 
 interface Setup extends Pick<SimulationOptions, 'limits'> {
   readonly hasRoster?: boolean
@@ -82,9 +82,9 @@ function onBus({ hasRoster = true, pids = CHOSEN, limits }: Setup, body: (scene:
 
 describe('a member that is lost in an outage of the bus', () => {
   it.each([
-    ['without', {}],
-    ['with', STALLS],
-  ])('counts until it is back, %s maxStallMs', (_, limits) =>
+    ['without', OFF],
+    ['with', {}],
+  ])('counts until it is back, %s offline queues', (_, limits) =>
     onBus({ limits }, ({ world, listener, heard, send, sendFor, stopServer, startServer }) => {
       stopServer()
       expect(sendFor(40_000)).toEqual([false])
@@ -113,10 +113,10 @@ describe('a member that is lost in an outage of the bus', () => {
     }))
 
   it.each([
-    ['chosen', CHOSEN],
-    ['fixed', FIXED],
-  ])('counts no longer once it is forgotten, with a %s pid', (_, pids) =>
-    onBus({ pids }, ({ world, listener, sendFor, stopServer, startServer }) => {
+    ['chosen pid', CHOSEN, {}],
+    ['fixed pid and maxStallMs: 0', FIXED, OFF],
+  ])('counts no longer once it is forgotten, with a %s', (_, pids, limits) =>
+    onBus({ pids, limits }, ({ world, listener, sendFor, stopServer, startServer }) => {
       stopServer()
       world.crash(listener)
       expect(sendFor(12_000)).toEqual([false])
@@ -139,8 +139,8 @@ describe('a member that is lost in an outage of the bus', () => {
     }))
 })
 
-it('a member that crashes long after an outage counts only for its grace period', () =>
-  onBus({}, ({ world, listener, sendFor, stopServer, startServer }) => {
+it('with maxStallMs: 0, a member that crashes long after an outage counts only for its grace period', () =>
+  onBus({ limits: OFF }, ({ world, listener, sendFor, stopServer, startServer }) => {
     stopServer()
     world.run(12_000)
     startServer()
@@ -151,8 +151,8 @@ it('a member that crashes long after an outage counts only for its grace period'
     expect(sendFor(2_000)).toEqual([true])
   }))
 
-describe('without a roster, a lost listener', () => {
-  const FIXED_NODES = { hasRoster: false, pids: FIXED }
+describe('without a roster and with maxStallMs: 0, a lost listener', () => {
+  const FIXED_NODES = { hasRoster: false, pids: FIXED, limits: OFF }
 
   it.each([
     ['is down', true],
@@ -199,12 +199,12 @@ it.each([true, false])(
     }),
 )
 
-describe('with maxStallMs, a listener that has left peers', () => {
+describe('a listener that has left peers', () => {
   it.each([
     ['has room', 1],
     ['is full', 'x'.repeat(5_000)],
   ])('counts no longer, also if its queue %s', (_, value) =>
-    onBus({ limits: { ...STALLS, topicBufBytes: 20_000 } }, (scene) => {
+    onBus({ limits: { topicBufBytes: 20_000 } }, (scene) => {
       const { world, listener, sendFor, isPeer } = scene
       world.crash(listener)
       expect([sendFor(18_000, value), isPeer(listener)]).toEqual([[false], true])
@@ -214,14 +214,14 @@ describe('with maxStallMs, a listener that has left peers', () => {
   )
 
   it('still gives one false', () =>
-    onBus({ limits: STALLS }, ({ world, listener, send }) => {
+    onBus({}, ({ world, listener, send }) => {
       world.crash(listener)
       world.run(30_000)
       expect([send(), send()]).toEqual([false, true])
     }))
 
   it('gets the confirmed messages when it wakes', () =>
-    onBus({ limits: STALLS }, ({ world, listener, heard, send }) => {
+    onBus({}, ({ world, listener, heard, send }) => {
       world.pause(listener)
       world.run(30_000)
       expect([send(2), send(3), heard.length]).toEqual([false, true, 1])
@@ -231,13 +231,13 @@ describe('with maxStallMs, a listener that has left peers', () => {
     }))
 
   it('counts while the publisher reaches nobody', () =>
-    onBus({ limits: STALLS }, ({ publisher, listener, sendFor, isolate, isPeer }) => {
+    onBus({}, ({ publisher, listener, sendFor, isolate, isPeer }) => {
       isolate(publisher)
       expect([sendFor(40_000), isPeer(listener)]).toEqual([[false], false])
     }))
 })
 
-it('with maxStallMs, a listener with a fixed pid counts while its messages are kept', () =>
+it('a listener with a fixed pid counts while its messages are kept', () =>
   onBus({ pids: FIXED, limits: { maxStallMs: 40_000 } }, ({ world, listener, sendFor }) => {
     world.crash(listener)
     expect(sendFor(50_000)).toEqual([false])

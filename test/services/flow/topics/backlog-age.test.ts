@@ -39,7 +39,7 @@ function tools(on: On, world: World) {
 }
 
 const run = (body: (all: ReturnType<typeof tools>) => void) =>
-  cluster((on, world) => body(tools(on, world)), { peers: 2, limits: { maxStallMs: 60_000 } })
+  cluster((on, world) => body(tools(on, world)), { peers: 2 })
 
 it.each([
   ['a topic', AnyNews, 0],

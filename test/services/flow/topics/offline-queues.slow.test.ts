@@ -1,4 +1,4 @@
-/** Real processes with `maxStallMs`, of which one stalls until the other has lost it. */
+/** Real processes, of which one stalls until the other has lost it. */
 import { it } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
 import { nodeCertificates } from '../../../../harness/certificates.js'
@@ -24,7 +24,7 @@ it.concurrent.for(['tcp', 'tls'])(
     }))
     const tls =
       scheme === 'tls' ? await nodeCertificates(tempFolder(), 'stalls', [1, 2]) : undefined
-    const config = { cluster: 'stalls', peers, tls, maxStallMs: 300_000 }
+    const config = { cluster: 'stalls', peers, tls }
     const start = (pid: number) =>
       new Program([
         process.execPath,

@@ -47,32 +47,29 @@ function run(
 ) {
   cluster((on, world) => body(tools(on, world)), {
     peers: 2,
-    limits: { maxStallMs: 60_000, ...limits },
+    limits,
   })
 }
 
 it('a topic keeps topicBufBytes, and the warning names both', () =>
   run(({ hear, send, paused, warnings }) => {
     const heard = hear(2)
-    paused([2], () => send(14, 200))
-    expect(heard).toEqual({ numbers: upTo(9), missed: 5 })
+    paused([2], () => send(38, 100))
+    expect(heard).toEqual({ numbers: upTo(33), missed: 5 })
     expect(warnings).toEqual([
-      expect.stringContaining('topic "hooks", and topicBufBytes is 8388608'),
+      expect.stringContaining('topic "hooks", and topicBufBytes is 33554432'),
     ])
   }))
 
-it.each([100, 1_500])('with 32 MiB, a pause loses nothing of a message every %i ms', (everyMs) =>
-  run(
-    ({ hear, send, paused }) => {
-      const heard = hear(2)
-      paused([2], () => send(14, everyMs))
-      expect(heard).toEqual({ numbers: upTo(14), missed: 0 })
-    },
-    { topicBufBytes: 2 ** 25 },
-  ),
+it.each([100, 1_500])('a pause loses nothing of a message every %i ms', (everyMs) =>
+  run(({ hear, send, paused }) => {
+    const heard = hear(2)
+    paused([2], () => send(14, everyMs))
+    expect(heard).toEqual({ numbers: upTo(14), missed: 0 })
+  }),
 )
 
-it('after a burst during a pause, a close still delivers the message of another topic', () =>
+it('after a burst beyond topicBufBytes during a pause, a close still delivers the message of another topic', () =>
   run(({ world, hear, send }) => {
     const [, results] = [hear(2), hear(2, 'results')]
     world.inject('bandwidth 4000000 1>2')
@@ -83,4 +80,4 @@ it('after a burst during a pause, a close still delivers the message of another 
     world.as(1, (node) => void node.close())
     world.run(6_000)
     expect(results.numbers).toEqual([0])
-  }))
+  }, { topicBufBytes: 2 ** 23 }))

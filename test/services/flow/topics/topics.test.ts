@@ -87,7 +87,7 @@ describe('a topic', () => {
       on(2, (node) => interval(100).pipe(publish(node, News, 'a')), 15_000)
       world.heal()
       world.run(6_000)
-      expect(missed).toEqual([{ pid: 2, reason: 'lost' }])
+      expect(missed).toEqual([{ pid: 2, reason: 'lost', count: 0 }])
     }))
 
   it('refuses invalid subjects and patterns', () =>

@@ -5,7 +5,7 @@ import { createNode } from '../../../../src/index.ts'
 import { simulateAsync } from '../../../../src/testing.ts'
 
 const peers = [{ pid: 1, endpoint: 'tcp://127.0.0.1:7001' }]
-const setting = { callsAfterStall: 'wait' } as const
+const setting = { callsAfterStall: 'send' } as const
 
 it.each([
   ['its config', () => createNode({ peers, ...setting }, 1)],
