@@ -9,19 +9,22 @@ export type Refusal = Required<Pick<DeadLetter, 'reason' | 'detail'>>
  * Returns why the receivers of a value would reject it, or undefined if it matches their schema.
  *
  * @param value a value that has been encoded, and so has no cycles
- * @param received decodes the encoded value. It is not called for plain data
+ * @param received decodes the encoded value. It is not called for valid plain data
  */
 export function mismatchOf(
   decode: Decode<unknown>,
   value: unknown,
   received: () => unknown,
 ): Refusal | undefined {
-  const decoded = decode(arrivesUnchanged(value) ? value : received())
+  if (arrivesUnchanged(value) && 'value' in decode(value)) return undefined
+  // Judge a copy before refusing plain data. A schema that fills in defaults fails on a frozen value.
+  const decoded = decode(received())
   return 'issues' in decoded ? { reason: 'invalid', detail: decoded.issues.join('; ') } : undefined
 }
 
 /** Returns whether a value is plain data, which a schema cannot tell from its decoded copy. */
 function arrivesUnchanged(value: unknown): boolean {
+  if (typeof value === 'string') return value.isWellFormed()
   if (typeof value !== 'object') return typeof value !== 'function'
   if (value === null) return true
   const prototype: unknown = Object.getPrototypeOf(value)

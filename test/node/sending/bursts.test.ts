@@ -13,7 +13,7 @@ import { World } from '../world.ts'
 
 const MIB = 2 ** 20
 const upTo = (length: number) => Array.from({ length }, (_, index) => index)
-const burstsOf = (node: rx.ClusterNode): BurstMemory => flowOf('test', node).mesh.store.bursts
+const burstsOf = (node: rx.ClusterNode): BurstMemory => flowOf('test', node).mesh.pages.bursts
 const queuedFor = (node: rx.ClusterNode, pid: number) => node.stats().peers.get(pid)!.queued
 const send = (node: rx.ClusterNode, pid: number, count: number) =>
   range(0, count).pipe(rx.toPeer(pid)).subscribe(node.outbox)
@@ -90,6 +90,17 @@ describe('the memory for bursts', () => {
       expect([node.stats().dead, burstsOf(node).bytes]).toEqual([15_000, others])
     }),
   )
+
+  it('lets drop-oldest drop only what pays for the new envelope, if absent peers have more than their half', () => {
+    const { node, bursts } = open({ overflow: 'drop-oldest' })
+    send(node, 3, 20_000)
+    bursts.bytes += 200 * MIB
+    const usedBytes = bursts.bytes
+    send(node, 3, 1)
+    expect(queuedFor(node, 3)).toBeGreaterThan(19_000)
+    send(node, 3, 1_000)
+    expect(bursts.bytes).toBeLessThanOrEqual(usedBytes)
+  })
 
   it('covers the envelopes that a node sends to itself', () => {
     const { world, node, bursts } = open()

@@ -95,3 +95,15 @@ it('a schema sees plain data itself, and an instance as listeners do', () =>
     expect(seen[0]).toBe(plain)
     expect(seen[1]).toStrictEqual({ cart: { total: 10 } })
   }))
+
+it('a schema that fills in defaults accepts a frozen value, and sees a lone surrogate as replaced', () =>
+  cluster((on, world) => {
+    const fills = (one: unknown): one is object => Object.assign(one as object, { tag: 1 }).tag === 1
+    const Filled = rx.defineTopic({ name: 'filled', value: fills })
+    const Clean = rx.defineTopic({ name: 'clean', value: z.string().regex(/^[^\ufffd]*$/) })
+    const heard = on(2, (node) => rx.listen(node, Filled), 500).values
+    world.as(1, (node) => rx.publishOne(node, Filled, 'a', Object.freeze({})))
+    expect(() => world.as(1, (node) => rx.publishOne(node, Clean, 'a', '\ud83c'))).toThrow('does not match')
+    world.run(500)
+    expect(heard).toMatchObject([{ msg: { tag: 1 } }])
+  }))

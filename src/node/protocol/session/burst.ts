@@ -32,11 +32,16 @@ export class Burst {
     this.#memory = memory
   }
 
-  /** Charges an entry. @returns false if the node has no memory left for it */
-  add(entry: Entry, isConnected: boolean): boolean {
+  /**
+   * Charges an entry.
+   * @param freedBytes the memory that older entries have freed for this one
+   * @returns false if the node has no memory left for it
+   */
+  add(entry: Entry, isConnected: boolean, freedBytes: number): boolean {
     const { memory } = entry
     const known = CHARGES.get(memory)
-    if (!this.#memory.admits(SLOT_BYTES + costOf(entry, known), isConnected)) return false
+    const neededBytes = SLOT_BYTES + costOf(entry, known)
+    if (neededBytes > freedBytes && !this.#memory.admits(neededBytes, isConnected)) return false
     const charge = known ?? { bytes: 0, slots: 0, last: undefined }
     if (known === undefined) CHARGES.set(memory, charge)
     let run = this.#runs.at(this.#runs.length - 1)

@@ -92,7 +92,7 @@ export class SendBuffer<T> {
 
   /** Moves the queued item at `index` to the end of the unacked items. */
   markSent(index = 0): void {
-    if (index > 0) return this.#overtake(index)
+    if (index > 0) return this.#overtake(this.#gap > 0 ? index : this.#openGap(index))
     if (this.#gap > 0) this.#put(this.unacked, this.#remove(this.unacked + this.#gap))
     this.unacked++
     this.queued--
@@ -227,13 +227,22 @@ export class SendBuffer<T> {
     if (this.#searched > 0) this.#searched--
   }
 
+  /**
+   * Closes the holes, and opens a gap for the next items that are sent out of order.
+   * @returns the new index of the queued item at `index`
+   */
+  #openGap(index: number): number {
+    const item = this.queuedAt(index)
+    const gap = Math.ceil(this.length / AMORTIZED_OVER)
+    this.#compact()
+    this.#resize(2 ** Math.ceil(Math.log2(this.length + 2 * gap)), gap)
+    let moved = Math.min(index, this.queued - 1)
+    while (this.queuedAt(moved) !== item) moved--
+    return moved
+  }
+
   /** Moves the queued item at `index` into the gap, as the last unacked item, and leaves a hole. */
   #overtake(index: number): void {
-    if (this.#gap === 0) {
-      const gap = Math.ceil(this.length / AMORTIZED_OVER)
-      const fits = this.unacked + gap + this.queueEnd <= this.#slots.length
-      this.#resize((fits ? 1 : 2) * this.#slots.length, gap)
-    }
     this.#put(this.unacked, this.#remove(this.unacked + this.#gap + index))
     this.#index?.remove(index)
     this.unacked++

@@ -1,50 +1,31 @@
-/**
- * Holds the messages of one peer's send queue in order, and counts the bytes of each topic.
- *
- * The front of the queue is ready to be sent. A longer queue continues in a `SharedBacklog`, which
- * is slower, but shares its memory with the queues of other peers.
- */
+/** Holds the messages of one peer's send queue in order, and counts the bytes of each topic. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import { type Bytes, CellQueue, type Room } from '../association/cells.ts'
-import { type BacklogStore, type Queueable, SharedBacklog, sizeOf } from './shared-backlog.ts'
-
-/** The memory of one `Run` object, which exceeds the size of a small message. */
-const RUN_BYTES = 48
+import type { Bytes, Room } from '../association/cells.ts'
+import { type Page, type Pages, type Queueable, Selection, indicesOf, sizeOf } from './pages.ts'
 
 /** What one topic has in the queue. */
 interface Share {
-  readonly topic: string
   bytes: number
   count: number
 }
 
-/** A stretch of the queue's front whose messages all belong to one topic. */
-interface Run {
-  readonly share: Share
-  count: number
-}
-
-/** The messages that wait for one peer. */
+/** The messages that wait for one peer. They are stored in the node's `Pages`. */
 export class QueuedMessages {
   length = 0
   bytes = 0
   /** The part of `bytes` that is within the reserve of each topic. */
   reservedBytes = 0
-  readonly #store: BacklogStore
+  readonly #pages: Pages
   readonly #reserve: number
-  readonly #front = new CellQueue()
-  readonly #runs = new RingQueue<Run>()
-  readonly #back: SharedBacklog
+  readonly #selections = new RingQueue<Selection>()
   readonly #shares = new Map<string, Share>()
+  /** The kind of the selections that hold no burst. */
+  #kind: 'lost' | undefined
 
-  /**
-   * @param reserve the bytes that each topic may take, whatever other queues hold
-   * @param isLost whether the messages are kept for a lost peer
-   */
-  constructor(store: BacklogStore, reserve: number, isLost: boolean) {
-    this.#store = store
+  /** @param reserve the bytes that each topic may take, whatever other queues hold */
+  constructor(pages: Pages, reserve: number) {
+    this.#pages = pages
     this.#reserve = reserve
-    this.#back = new SharedBacklog(store, isLost)
   }
 
   /** The topics that have messages in the queue. */
@@ -52,100 +33,124 @@ export class QueuedMessages {
     return this.#shares
   }
 
-  /** The memory that the queue holds outside the `BacklogStore`. */
-  get ownBytes(): number {
-    return this.#front.bytes + this.#runs.length * RUN_BYTES
-  }
-
-  /**
-   * @param frontBytes how much memory the front of the queue may take
-   * @param isBurst whether the message exceeds its topic's reserve
-   */
-  push(message: Queueable, frontBytes: number, isBurst = false): void {
-    const { topic, cell } = message
-    const share = this.#count(topic, cell)
-    const fits = this.#back.isEmpty && !isBurst && this.ownBytes + sizeOf(cell) <= frontBytes
-    if (fits) this.#pushFront(share, cell)
-    else this.#back.push(this.#store.add(message), isBurst)
+  /** @param isBurst whether the message exceeds its topic's reserve */
+  push(message: Queueable, isBurst = false): void {
+    if (message.page === undefined) this.#pages.store(message)
+    const { page, index } = message as { page: Page; index: number }
+    const last = this.#selections.at(this.#selections.length - 1)
+    const selection = last?.page === page && last.last < index ? last : this.#select(page)
+    this.#pages.count(selection, -1)
+    selection.add(index)
+    if (isBurst) selection.kind = 'burst'
+    this.#pages.count(selection, 1)
+    this.#count(message.topic, sizeOf(message.cell), 1)
   }
 
   /**
    * Removes the first message, and the following ones that have the same topic, are adjacent in
    * memory and fit in `room`. The queue must not be empty.
    */
-  shift({ count, bytes }: Room): Bytes & { readonly count: number } {
-    const run = this.#firstRun()
-    const cells = this.#front.shiftRun({ count: Math.min(count, run.count), bytes })
-    run.count -= cells.count
-    if (run.count === 0) this.#runs.shift()
-    this.#resize(run.share, -sizeOf(cells), -cells.count)
-    if (run.share.count === 0) this.#shares.delete(run.share.topic)
-    return cells
-  }
-
-  /** Removes the messages one by one as they are read, each with its topic. */
-  *drain(): Iterable<readonly [topic: string, cell: Bytes]> {
-    while (this.length > 0) yield [this.#firstRun().share.topic, this.shift({ count: 1, bytes: 0 })]
+  shift(room: Room): Bytes & { readonly count: number } {
+    const selection = this.#selections.at(0) as Selection
+    const { page, first } = selection
+    const { memory, bounds } = page
+    const topic = page.topicAt(first)
+    const start = bounds[first] as number
+    const fits = (index: number): boolean =>
+      index - first < room.count && (bounds[index] as number) - start < room.bytes
+    let next = first
+    do selection.delete(next++)
+    while (selection.has(next) && fits(next) && page.topicAt(next) === topic)
+    const end = bounds[next] as number
+    this.#count(topic, start - end, first - next)
+    if (selection.count === 0) this.#pages.release(this.#selections.shift() as Selection)
+    return { memory, start, end, count: next - first }
   }
 
   *cells(): Iterable<Bytes> {
-    yield* this.#front.cells()
-    yield* this.#back.messages()
+    for (let at = 0, selection; (selection = this.#selections.at(at)); at++)
+      for (const index of indicesOf(selection)) yield selection.page.cellAt(index)
   }
 
-  /** Returns a new queue with the messages of the topics that `keeps` accepts. */
-  copy(isLost: boolean, keeps: (topic: string) => boolean = () => true): QueuedMessages {
-    const copy = new QueuedMessages(this.#store, this.#reserve, isLost)
-    const cells = this.#front.cells()[Symbol.iterator]()
-    for (let at = 0, run; (run = this.#runs.at(at)); at++) {
-      const { topic } = run.share
-      for (let left = run.count; left > 0; left--) {
-        const cell = cells.next().value as Bytes
-        if (keeps(topic)) copy.#pushFront(copy.#count(topic, cell), cell)
+  /** Returns the present messages with their topics, in a list that later changes do not affect. */
+  snapshot(): Iterable<readonly [topic: string, cell: Bytes]> & { readonly length: number } {
+    const copies = this.#all().map(({ page, words, skipped }) => ({
+      page,
+      words: [...words],
+      skipped,
+    }))
+    return {
+      length: this.length,
+      *[Symbol.iterator]() {
+        for (const copy of copies)
+          for (const index of indicesOf(copy))
+            yield [copy.page.topicAt(index), copy.page.cellAt(index)]
+      },
+    }
+  }
+
+  /** Sets whether the messages count toward the memory limit for lost peers. */
+  markLost(isLost: boolean): void {
+    this.#kind = isLost ? 'lost' : undefined
+    for (const selection of this.#all()) {
+      if (selection.kind === 'burst') continue
+      this.#pages.count(selection, -1)
+      selection.kind = this.#kind
+      this.#pages.count(selection, 1)
+    }
+  }
+
+  /**
+   * Keeps only the messages for which `keeps` returns true. It is called for the oldest first.
+   * @param keepsBursts false if no message that is left counts as a burst
+   */
+  retain(keeps: (topic: string, cell: Bytes) => boolean, keepsBursts: boolean): void {
+    for (const former of this.#selections.drain()) {
+      const { page } = former
+      const kept = indicesOf(former).filter((index) => {
+        const [topic, cell] = [page.topicAt(index), page.cellAt(index)]
+        const isKept = keeps(topic, cell)
+        if (!isKept) this.#count(topic, -sizeOf(cell), -1)
+        return isKept
+      })
+      if (kept.length > 0) {
+        const selection = this.#select(page)
+        if (keepsBursts) selection.kind = former.kind
+        for (const index of kept) selection.add(index)
+        this.#pages.count(selection, 1)
       }
+      this.#pages.release(former)
     }
-    for (const message of this.#back.messages()) {
-      if (!keeps(message.topic)) continue
-      copy.#count(message.topic, message)
-      copy.#back.push(message)
-    }
-    return copy
   }
 
   clear(): void {
-    while (!this.#back.isEmpty) this.#back.shiftPage()
-    this.#front.clear()
-    this.#runs.drain()
+    for (const selection of this.#selections.drain()) this.#pages.release(selection)
     this.#shares.clear()
     this.length = this.bytes = this.reservedBytes = 0
   }
 
-  #firstRun(): Run {
-    if (this.#runs.length === 0)
-      this.#back.shiftPage((one) => this.#pushFront(this.#shares.get(one.topic) as Share, one))
-    return this.#runs.at(0) as Run
+  #all(): Selection[] {
+    const { length } = this.#selections
+    return Array.from({ length }, (_, at) => this.#selections.at(at) as Selection)
   }
 
-  #pushFront(share: Share, cell: Bytes): void {
-    const run = this.#runs.at(this.#runs.length - 1)
-    if (run?.share === share) run.count++
-    else this.#runs.push({ share, count: 1 })
-    this.#front.share(cell)
+  /** Appends an empty selection of a page. */
+  #select(page: Page): Selection {
+    const selection = new Selection(page)
+    selection.kind = this.#kind
+    page.selections.add(selection)
+    this.#selections.push(selection)
+    return selection
   }
 
-  /** Adds a message to the share of its topic, and returns that share. */
-  #count(topic: string, cell: Bytes): Share {
+  #count(topic: string, bytes: number, count: number): void {
     let share = this.#shares.get(topic)
-    if (share === undefined) this.#shares.set(topic, (share = { topic, bytes: 0, count: 0 }))
-    this.#resize(share, sizeOf(cell), 1)
-    return share
-  }
-
-  #resize(share: Share, bytes: number, count: number): void {
+    if (share === undefined) this.#shares.set(topic, (share = { bytes: 0, count: 0 }))
     this.reservedBytes -= Math.min(share.bytes, this.#reserve)
     share.bytes += bytes
     share.count += count
     this.reservedBytes += Math.min(share.bytes, this.#reserve)
+    if (share.count === 0) this.#shares.delete(topic)
     this.bytes += bytes
     this.length += count
   }

@@ -3,7 +3,7 @@
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Bytes, splitCells } from '../association/cells.ts'
-import { PACKET_BYTES, PACKET_VALUES } from '../association/packet.ts'
+import { PACKET_BYTES } from '../association/packet.ts'
 
 /**
  * The most bytes to keep while waiting for the peer to confirm delivery. It exceeds the largest
@@ -11,6 +11,10 @@ import { PACKET_BYTES, PACKET_VALUES } from '../association/packet.ts'
  * would have a gap.
  */
 const BYTES_MAX = 8 * 2 ** 20
+/** The memory of a batch, apart from its cells. */
+const BATCH_BYTES = 256
+/** The memory of the sent messages for which a node has not requested a receipt, for all its peers. */
+const UNASKED_BYTES = 2 ** 20
 
 /** Encoded topic messages (cells) that were sent together, in one `publish` of one packet. */
 interface Batch {
@@ -33,8 +37,8 @@ export class SentCells {
   received = 0
   bytes = 0
   readonly #batches = new RingQueue<Batch>()
-  /** What has been sent since the last request for a delivery receipt. */
-  #unasked = { count: 0, bytes: 0 }
+  /** The memory of what has been sent since the last request for a delivery receipt. */
+  #unaskedBytes = 0
 
   /** The sequence number of the oldest stored message, or `count` if none is stored. */
   get first(): number {
@@ -46,17 +50,16 @@ export class SentCells {
     this.#batches.push({ packet, first: this.count, cells })
     this.count += count
     this.bytes += bytes
-    this.#unasked.count += count
-    this.#unasked.bytes += bytes
+    this.#unaskedBytes += BATCH_BYTES + bytes
   }
 
   /**
-   * Returns whether to request a delivery receipt now. One is due after each packet's worth of
-   * messages.
+   * Returns whether to request a delivery receipt now. Each costs a packet, so one is due only when
+   * the peer's part of `UNASKED_BYTES` is used up, and at most once for each packet's worth.
    */
-  needsReceipt(): boolean {
-    const isDue = this.#unasked.count >= PACKET_VALUES || this.#unasked.bytes >= PACKET_BYTES
-    if (isDue) this.#unasked = { count: 0, bytes: 0 }
+  needsReceipt(peers: number): boolean {
+    const isDue = this.#unaskedBytes >= Math.max(PACKET_BYTES, UNASKED_BYTES / (peers + 1))
+    if (isDue) this.#unaskedBytes = 0
     return isDue
   }
 

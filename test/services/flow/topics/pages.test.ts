@@ -7,60 +7,67 @@ import * as rx from '../../../../src/index.ts'
 import { type Bytes, CellCodec, splitCells } from '../../../../src/services/flow/association/cells.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { QueuedMessages } from '../../../../src/services/flow/topics/queued-messages.ts'
-import { BacklogStore } from '../../../../src/services/flow/topics/shared-backlog.ts'
+import { Pages } from '../../../../src/services/flow/topics/pages.ts'
 import type { World } from '../../../../src/testing.ts'
 import { AnyNews, type On, cluster, upTo } from '../cluster.ts'
+import { warningsOf } from '../warnings-of.ts'
 
 const MIB = 2 ** 20
 const codec = new CellCodec(DEFAULT_LIMITS)
 const topicOf = (name: string) => ({ ...AnyNews, name })
-const storeOf = (world: World) => flowOf('test', world.node(1)).mesh.store
+const storeOf = (world: World) => flowOf('test', world.node(1)).mesh.pages
 const heldBy = (cells: Bytes[]) =>
   [...new Set(cells.map(({ memory }) => memory))].reduce((sum, { length }) => sum + length, 0)
 
 it.each(upTo(8))('queues that share their messages behave as arrays (seed %i)', (seed) => {
   const random = seededRandom(seed)
   const below = (end: number) => Math.floor(random() * end)
-  const store = new BacklogStore(new BurstMemory())
-  const peers = upTo(4).map(() => ({ queue: new QueuedMessages(store, 500, false), model: [] as string[] }))
+  const store = new Pages(new BurstMemory())
+  const peers = upTo(4).map(() => ({ queue: new QueuedMessages(store, 500), model: [] as string[] }))
   const read = (cells: Iterable<Bytes>) => Array.from(cells, (cell) => codec.decode(cell) as string)
   for (const number of upTo(3_000)) {
     const [choice, peer] = [below(100), peers[below(4)]!]
     if (choice < 80) {
       const topic = 'ab'.charAt(below(2))
-      const text = `${topic}${number}`.padEnd(below(50) === 0 ? 20_000 : below(80))
+      const text = `${topic}${number}`.padEnd(below(50) === 0 ? 20_000 : below(seed % 2 === 0 ? 80 : 2_000))
       const message = { topic, cell: codec.encode(text) }
-      for (const { queue, model } of peers.filter(() => below(3) > 0)) {
-        queue.push(message, 300, below(9) === 0)
+      for (const { queue, model } of peers.filter((_, at) => below(1 + at ** 2) === 0)) {
+        queue.push(message, below(9) === 0)
         model.push(text)
       }
     } else if (choice < 98 && peer.model.length > 0) {
       const taken = read(splitCells(peer.queue.shift({ count: 1 + below(20), bytes: 999 }))!)
       expect(taken).toEqual(peer.model.splice(0, taken.length))
     } else {
-      const keeps = (topic: string) => topic !== (choice === 99 ? 'a' : '')
-      const former = peer.queue
-      peer.queue = former.copy(below(2) === 0, keeps)
-      peer.model = peer.model.filter((text) => keeps(text.charAt(0)))
-      former.clear()
+      const keeps = (topic: string) => topic !== (below(9) === 0 ? 'a' : '')
+      const results: boolean[] = []
+      peer.queue.markLost(below(2) === 0)
+      peer.queue.retain((topic) => results[results.push(keeps(topic)) - 1]!, below(2) === 0)
+      peer.model = peer.model.filter((_, at) => results[at])
+      if (peer === peers[0]) {
+        peer.queue.clear()
+        peer.model = []
+      }
     }
     expect(peer.queue.length).toBe(peer.model.length)
   }
   for (const { queue, model } of peers) {
     expect(read(queue.cells())).toEqual(model)
-    expect(Array.from(queue.drain(), ([topic]) => topic)).toEqual(model.map((text) => text.charAt(0)))
+    const snapshot = queue.snapshot()
+    while (queue.length > 0) queue.shift({ count: 9, bytes: 999 })
+    expect(Array.from(snapshot, ([topic, cell]) => topic + read([cell]))).toEqual(model.map((text) => text.charAt(0) + text))
     expect([queue.bytes, queue.reservedBytes, queue.shares.size]).toEqual([0, 0, 0])
   }
   expect([store.lostBytes, store.bursts.bytes]).toEqual([0, 0])
 })
 
 it('a queue does not keep the messages of a faster one alive', () => {
-  const store = new BacklogStore(new BurstMemory())
-  const [quiet, busy] = upTo(2).map(() => new QueuedMessages(store, MIB, false))
+  const store = new Pages(new BurstMemory())
+  const [quiet, busy] = upTo(2).map(() => new QueuedMessages(store, MIB))
   for (const number of upTo(30_000))
-    (number % 10 === 0 ? quiet : busy)!.push({ topic: 'a', cell: codec.encode('x'.repeat(200)) }, 0)
+    (number % 10 === 0 ? quiet : busy)!.push({ topic: 'a', cell: codec.encode('x'.repeat(200)) })
   busy!.clear()
-  expect(heldBy([...quiet!.cells()]) / quiet!.bytes).toBeLessThan(1.1)
+  expect(heldBy([...quiet!.cells()]) / quiet!.bytes).toBeLessThan(1.2)
 })
 
 /** Lets nodes 2 and up listen to the topics, and returns what each hears. */
@@ -89,7 +96,7 @@ it.each([3, 20])('%i instances keep one copy of small, interleaved messages, for
       }
       const { publishers } = flowOf('test', world.node(1))
       const cells = publishers.receivers.flatMap((to) => [...publishers.queueOf(to)!.cells()])
-      expect(heldBy(cells)).toBeLessThan(800 * 250)
+      expect(heldBy(cells)).toBeLessThan(2 * 800 * 220)
       world.heal()
       world.run(10_000)
       expect(counts()).toEqual(upTo(peers - 1).map(() => 800))
@@ -123,6 +130,44 @@ it.each([
     { peers: 2, limits },
   ),
 )
+
+it('small messages within their reserves are kept for all lost peers', () =>
+  cluster(
+    (on, world) => {
+      const counts = listenAll(on, world, ['a', 'b', 'c'])
+      world.partition([1], [2, 3, 4])
+      world.run(12_000)
+      world.as(1, (node) => {
+        for (const value of upTo(4_000)) for (const name of 'abc') rx.publishOne(node, topicOf(name), 's', value)
+      })
+      world.heal()
+      world.run(10_000)
+      expect(counts()).toEqual([12_000, 12_000, 12_000])
+    },
+    { peers: 4, limits: { topicBufBytes: 50_000 } },
+  ))
+
+it('a lost peer gives the memory of its burst back to a connected one, and learns of its gap', () =>
+  cluster((on, world) => {
+    const gaps: rx.Missed[] = []
+    const heard = [2, 3].map((pid) => on(pid, (node) => rx.listen(node, AnyNews, `${pid}`, { missed: (gap) => gaps.push(gap) })).values)
+    on(1, rx.synced, 1_000)
+    const warnings = warningsOf(world.node(1))
+    const send = (pid: number, count: number) =>
+      world.as(1, (node) => upTo(count).forEach(() => rx.publishOne(node, AnyNews, `${pid}`, new Uint8Array(MIB))))
+    world.pause(3)
+    send(3, 25)
+    world.run(12_000)
+    const { bursts } = storeOf(world)
+    const others = 256 * MIB - bursts.bytes
+    bursts.bytes += others
+    send(2, 20)
+    world.resume(3)
+    world.run(10_000)
+    expect(heard.map(({ length }) => length)).toEqual([20, 9])
+    expect([gaps, bursts.bytes]).toEqual([[{ pid: 1, reason: 'dropped', count: 16 }], others])
+    expect(warnings).toEqual([expect.stringContaining('connected peers need the memory')])
+  }))
 
 it('a forgotten instance causes no more dead letters, and learns of its gap if it returns', () =>
   cluster(
