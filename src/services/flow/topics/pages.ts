@@ -11,8 +11,6 @@ import { type Bytes, copyTo } from '../association/cells.ts'
 const PAGE_BYTES = 64 * 1024
 /** A message of this size fills most of its own buffer, which becomes a page without a copy. */
 const LARGE_BYTES = 8 * 1024
-/** The bits in each word of a bit set: as many as a small integer has. */
-const BITS = 30
 /** The memory of the objects of a page, of a selection, and of one item of an array. */
 const OVERHEAD = { page: 600, selection: 200, item: 10 } as const
 
@@ -27,7 +25,7 @@ export interface Queueable {
 
 /** Messages that are adjacent in one buffer. They never change, so a page can be read at any time. */
 export class Page {
-  readonly memory: Uint8Array
+  readonly capacity: number
   /** The offset of each message, and then the end of the last. */
   readonly bounds: number[]
   readonly selections = new Set<Selection>()
@@ -39,15 +37,27 @@ export class Page {
   readonly charged = { burst: 0, lost: 0 }
   /** The topic of each message. The last item also stands for all later messages. */
   readonly #topics: string[] = []
+  readonly #memory: Uint8Array
+  /**
+   * The last messages, while they have yet to be copied. The encoder writes messages back to back,
+   * and one copy of many is much faster than a copy of each.
+   */
+  #uncopied: { readonly memory: Uint8Array; readonly start: number; end: number } | undefined
 
   constructor(memory: Uint8Array, start: number = 0) {
-    this.memory = memory
+    this.#memory = memory
+    this.capacity = memory.length
     this.bounds = [start]
+  }
+
+  get memory(): Uint8Array {
+    this.flush()
+    return this.#memory
   }
 
   get bytes(): number {
     const items = this.bounds.length + this.#topics.length
-    return OVERHEAD.page + this.memory.length + items * OVERHEAD.item
+    return OVERHEAD.page + this.capacity + items * OVERHEAD.item
   }
 
   get end(): number {
@@ -62,8 +72,21 @@ export class Page {
       while (this.#topics.length < index) this.#topics.push(last)
       this.#topics.push(topic)
     }
-    this.bounds.push(cell.memory === this.memory ? cell.end : copyTo(this.memory, this.end, cell))
+    const { memory, start, end } = cell
+    if (this.#uncopied?.memory === memory && this.#uncopied.end === start) this.#uncopied.end = end
+    else if (memory !== this.#memory) {
+      this.flush()
+      this.#uncopied = { memory, start, end }
+    }
+    this.bounds.push(this.end + end - start)
     return index
+  }
+
+  /** Completes the copying, so that the page keeps no other buffer alive. */
+  flush(): void {
+    const uncopied = this.#uncopied
+    if (uncopied !== undefined) copyTo(this.#memory, this.end - sizeOf(uncopied), uncopied)
+    this.#uncopied = undefined
   }
 
   topicAt(index: number): string {
@@ -76,7 +99,7 @@ export class Page {
   }
 }
 
-/** The messages that one queue holds in one page, as a bit set of their indices. */
+/** The messages that one queue holds in one page, as a bit set of their indices in 32-bit words. */
 export class Selection {
   page: Page
   /** `burst` if a message exceeds its topic's reserve, and otherwise `lost` if the peer is lost. */
@@ -105,13 +128,13 @@ export class Selection {
   }
 
   has(index: number): boolean {
-    const word = index > this.last ? 0 : this.words[Math.floor(index / BITS) - this.skipped]
-    return ((word as number) & (1 << (index % BITS))) !== 0
+    const word = index > this.last ? 0 : this.words[(index >> 5) - this.skipped]
+    return ((word as number) & (1 << index)) !== 0
   }
 
   /** Adds a message, whose index must be above `last`. */
   add(index: number): void {
-    const word = Math.floor(index / BITS)
+    const word = index >> 5
     if (this.added === 0) this.skipped = word
     while (this.words.length <= word - this.skipped) this.words.push(0)
     this.#flip(index)
@@ -134,8 +157,8 @@ export class Selection {
   }
 
   #flip(index: number): void {
-    const at = Math.floor(index / BITS) - this.skipped
-    this.words[at] = (this.words[at] as number) ^ (1 << (index % BITS))
+    const at = (index >> 5) - this.skipped
+    this.words[at] = (this.words[at] as number) ^ (1 << index)
   }
 }
 
@@ -150,7 +173,7 @@ export function indicesOf({ words, skipped }: Pick<Selection, 'words' | 'skipped
 
 /** Returns the index that the lowest bit of a bit set's word stands for. */
 function lowestIndex(at: number, word: number): number {
-  return at * BITS + 31 - Math.clz32(word & -word)
+  return at * 32 + 31 - Math.clz32(word & -word)
 }
 
 /** The pages of one node, and the memory that they hold. */
@@ -172,6 +195,7 @@ export class Pages {
     const full = this.#open
     if (bytes < LARGE_BYTES && (full === undefined || full.end + bytes > PAGE_BYTES)) {
       this.#open = new Page(Buffer.allocUnsafeSlow(PAGE_BYTES))
+      full?.flush()
       if (full !== undefined) this.#compact(full)
     }
     message.page = bytes < LARGE_BYTES ? (this.#open as Page) : new Page(cell.memory, cell.start)
@@ -207,10 +231,10 @@ export class Pages {
    * than half of theirs. A slow peer would otherwise keep the messages of faster ones alive.
    */
   #compact(page: Page): void {
-    const half = page.memory.length / 2
+    const half = page.capacity / 2
     if (page.releasedBytes < half || page.selections.size === 0) return
     page.releasedBytes = 0
-    const words = new Array<number>(Math.ceil(page.bounds.length / BITS)).fill(0)
+    const words = new Array<number>(Math.ceil(page.bounds.length / 32)).fill(0)
     for (const selection of page.selections) {
       if (selection.bytes >= half) return
       for (const [at, word] of selection.words.entries())
@@ -221,6 +245,7 @@ export class Pages {
     if (bytes >= half) return
     const packed = new Page(Buffer.allocUnsafeSlow(bytes))
     const moved = new Map(live.map((at) => [at, packed.add(page.topicAt(at), page.cellAt(at))]))
+    packed.flush()
     for (const selection of page.selections) {
       const indices = indicesOf(selection)
       this.count(selection, -1)

@@ -5,6 +5,7 @@ import { type Page, type Pages, type Queueable, Selection, indicesOf, sizeOf } f
 
 /** What one topic has in the queue. */
 interface Share {
+  readonly topic: string
   bytes: number
   count: number
 }
@@ -19,6 +20,8 @@ export class QueuedMessages {
   readonly #reserve: number
   readonly #selections = new RingQueue<Selection>()
   readonly #shares = new Map<string, Share>()
+  /** The share that changed last, which saves a lookup for most messages. */
+  #share: Share | undefined
   /** The kind of the selections that hold no burst. */
   #kind: 'lost' | undefined
 
@@ -126,6 +129,7 @@ export class QueuedMessages {
   clear(): void {
     for (const selection of this.#selections.drain()) this.#pages.release(selection)
     this.#shares.clear()
+    this.#share = undefined
     this.length = this.bytes = this.reservedBytes = 0
   }
 
@@ -144,12 +148,13 @@ export class QueuedMessages {
   }
 
   #count(topic: string, bytes: number, count: number): void {
-    let share = this.#shares.get(topic)
-    if (share === undefined) this.#shares.set(topic, (share = { bytes: 0, count: 0 }))
+    let share = this.#share?.topic === topic ? this.#share : this.#shares.get(topic)
+    if (share === undefined) this.#shares.set(topic, (share = { topic, bytes: 0, count: 0 }))
     this.reservedBytes -= Math.min(share.bytes, this.#reserve)
     share.bytes += bytes
     share.count += count
     this.reservedBytes += Math.min(share.bytes, this.#reserve)
+    this.#share = share.count === 0 ? undefined : share
     if (share.count === 0) this.#shares.delete(topic)
     this.bytes += bytes
     this.length += count

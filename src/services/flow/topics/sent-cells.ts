@@ -13,8 +13,8 @@ import { PACKET_BYTES } from '../association/packet.ts'
 const BYTES_MAX = 8 * 2 ** 20
 /** The memory of a batch, apart from its cells. */
 const BATCH_BYTES = 256
-/** The memory of the sent messages for which a node has not requested a receipt, for all its peers. */
-const UNASKED_BYTES = 2 ** 20
+/** The most memory that sent messages take before a receipt is requested. */
+const UNASKED_BYTES_MAX = 2 ** 20
 
 /** Encoded topic messages (cells) that were sent together, in one `publish` of one packet. */
 interface Batch {
@@ -54,11 +54,12 @@ export class SentCells {
   }
 
   /**
-   * Returns whether to request a delivery receipt now. Each costs a packet, so one is due only when
-   * the peer's part of `UNASKED_BYTES` is used up, and at most once for each packet's worth.
+   * Returns whether to request a delivery receipt now. Receipts are rare, because each costs a packet.
+   * @param spareBytes the memory that the sent messages may take until then
    */
-  needsReceipt(peers: number): boolean {
-    const isDue = this.#unaskedBytes >= Math.max(PACKET_BYTES, UNASKED_BYTES / (peers + 1))
+  needsReceipt(spareBytes: number): boolean {
+    const dueBytes = Math.min(Math.max(spareBytes, PACKET_BYTES), UNASKED_BYTES_MAX)
+    const isDue = this.#unaskedBytes >= dueBytes
     if (isDue) this.#unaskedBytes = 0
     return isDue
   }
