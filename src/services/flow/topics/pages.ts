@@ -227,22 +227,23 @@ export class Pages {
   }
 
   /**
-   * Moves the messages that are still selected to a page of their exact size, if they fill less
-   * than half of theirs. A slow peer would otherwise keep the messages of faster ones alive.
+   * Moves the messages that are still selected to a page of their exact size, if much of theirs is
+   * unused. A slow peer would otherwise keep the messages of faster ones alive.
    */
   #compact(page: Page): void {
-    const half = page.capacity / 2
-    if (page.releasedBytes < half || page.selections.size === 0) return
+    // Allow less waste for lost peers, whose messages stay for minutes.
+    const liveMin = page.capacity * (page.selected.lost > 0 ? 3 / 4 : 1 / 2)
+    if (page.releasedBytes < page.capacity - liveMin || page.selections.size === 0) return
     page.releasedBytes = 0
     const words = new Array<number>(Math.ceil(page.bounds.length / 32)).fill(0)
     for (const selection of page.selections) {
-      if (selection.bytes >= half) return
+      if (selection.bytes >= liveMin) return
       for (const [at, word] of selection.words.entries())
         (words[selection.skipped + at] as number) |= word
     }
     const live = indicesOf({ words, skipped: 0 })
     const bytes = live.reduce((sum, index) => sum + sizeOf(page.cellAt(index)), 0)
-    if (bytes >= half) return
+    if (bytes >= liveMin) return
     const packed = new Page(Buffer.allocUnsafeSlow(bytes))
     const moved = new Map(live.map((at) => [at, packed.add(page.topicAt(at), page.cellAt(at))]))
     packed.flush()
