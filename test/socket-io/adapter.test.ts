@@ -114,7 +114,7 @@ it('warns of a message that JSON cannot hold, or that is too large', async () =>
   const client = await connect(sender.port)
   for (const _ of [1, 2]) sender.serverSideEmit('count', 1n)
   expect(warnings.splice(0)).toEqual([expect.stringMatching(/not sent to the other nodes: .*BigInt/)])
-  sender.emit('large', 'x'.repeat(40_000))
+  for (const length of [40_000, 40_001]) sender.emit('large', 'x'.repeat(length))
   await next(client, 'large')
   expect(warnings).toEqual([expect.stringContaining('too-large')])
 })

@@ -86,6 +86,7 @@ function deadLetterWarning(
   const advice = 'subscribe to its deadLetters, or call logTo(node, console)'
   const what = count === 1 ? 'an unhandled dead letter' : `${count} more unhandled dead letters`
   const problem = `node ${pid} has ${what} (${reason})`
+  const example = count === 1 ? problem : `${problem}, such as this one`
   if (reason === 'self')
     return `${problem}: to reach its own pid, send and receive through withSelf(node). To handle this node's losses, ${advice}`
   if (reason === 'queue-full' && detail !== undefined && channel === FLOW_CHANNEL) {
@@ -94,11 +95,11 @@ function deadLetterWarning(
     const pacing = /bufBytes/i.test(detail)
       ? 'To pace a publisher, await whenPublished after each batch, or whenShared if the topic has retain. '
       : ''
-    return `${problem}: ${detail}. ${pacing}To handle this node's losses, ${advice}`
+    return `${example}: ${detail}. ${pacing}To handle this node's losses, ${advice}`
   }
   const isLate = reason === 'expired' || reason === 'peer-timeout'
   if (!isLate || to === undefined) return `${problem}: ${advice}`
-  return `${problem}: ${describeWait(reason, to, detail)}. To handle this node's losses, ${advice}`
+  return `${example}: ${describeWait(reason, to, detail)}. To handle this node's losses, ${advice}`
 }
 
 function describeWait(reason: DeadReason, to: Pid, link?: string): string {

@@ -9,8 +9,8 @@ import type { BurstMemory } from '../../../common/ports/facilities/burst-memory.
 import { type Bytes, copyTo } from '../association/cells.ts'
 
 const PAGE_BYTES = 64 * 1024
-/** A message of this size fills most of its own buffer, which becomes a page without a copy. */
-const LARGE_BYTES = 8 * 1024
+/** A message above this size has a buffer of its own, which becomes a page without a copy. */
+const SMALL_BYTES_MAX = 16 * 1024
 /** The memory of the objects of a page, of a selection, and of one item of an array. */
 const OVERHEAD = { page: 600, selection: 200, item: 10 } as const
 
@@ -193,12 +193,13 @@ export class Pages {
     const { topic, cell } = message
     const bytes = cell.end - cell.start
     const full = this.#open
-    if (bytes < LARGE_BYTES && (full === undefined || full.end + bytes > PAGE_BYTES)) {
+    if (bytes <= SMALL_BYTES_MAX && (full === undefined || full.end + bytes > PAGE_BYTES)) {
       this.#open = new Page(Buffer.allocUnsafeSlow(PAGE_BYTES))
       full?.flush()
       if (full !== undefined) this.#compact(full)
     }
-    message.page = bytes < LARGE_BYTES ? (this.#open as Page) : new Page(cell.memory, cell.start)
+    message.page =
+      bytes <= SMALL_BYTES_MAX ? (this.#open as Page) : new Page(cell.memory, cell.start)
     message.index = message.page.add(topic, cell)
   }
 
@@ -207,7 +208,8 @@ export class Pages {
     const { page, kind, bytes, added, words } = selection
     if (kind === undefined || added === 0) return
     const { selected, charged } = page
-    selected[kind] += sign * (OVERHEAD.page + bytes + 2 * added * OVERHEAD.item)
+    const heldBytes = added === 1 && bytes > SMALL_BYTES_MAX ? page.capacity : bytes
+    selected[kind] += sign * (OVERHEAD.page + heldBytes + 2 * added * OVERHEAD.item)
     const burst = Math.min(page.bytes, selected.burst)
     const lost = Math.min(page.bytes - burst, selected.lost)
     const ownBytes = sign * (OVERHEAD.selection + words.length * OVERHEAD.item)

@@ -70,6 +70,13 @@ it('a queue does not keep the messages of a faster one alive', () => {
   expect(heldBy([...quiet!.cells()]) / quiet!.bytes).toBeLessThan(1.2)
 })
 
+it.each([100, 8_200, 21_000])('counts the buffers that messages of %i bytes keep alive', (length) => {
+  const store = new Pages(new BurstMemory())
+  const queue = new QueuedMessages(store, MIB)
+  for (let left = 4 * MIB; left > 0; left -= length) queue.push({ topic: 'a', cell: codec.encode('x'.repeat(length)) }, true)
+  expect(store.bursts.bytes / heldBy([...queue.cells()])).toSatisfy((ratio: number) => ratio > 0.85 && ratio < 1.3)
+})
+
 /** Lets nodes 2 and up listen to the topics, and returns what each hears. */
 function listenAll(on: On, world: World, names: string[]) {
   const heard = world.pids.slice(1).map((pid) =>
