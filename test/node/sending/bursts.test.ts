@@ -36,6 +36,15 @@ it('a connected peer gets a burst whole and in order, and its memory is released
   expect([heard.join(), bursts.bytes]).toEqual([upTo(30_000).join(), 0])
 })
 
+it('an envelope with a shorter ttlMs expires in time behind others', () => {
+  const { world, node } = open()
+  const expired: unknown[] = []
+  node.deadLetters.subscribe(({ envelope }) => expired.push(envelope.msg))
+  for (const ttlMs of [2_000, 9_000, 1_000, 9_500]) node.outbox.next({ pid: 3, msg: ttlMs, ttlMs })
+  world.run(3_000)
+  expect(expired).toEqual([1_000, 2_000])
+})
+
 describe('the memory for bursts', () => {
   it('counts a broadcast once, apart from its place in each queue', () => {
     const bytesOf = (pid: number) => {

@@ -143,12 +143,26 @@ export class SendBuffer<T> {
     return removed.length > 0
   }
 
-  /** Removes the queued items that have expired. @returns them in order, and the next expiry time */
-  removeExpired(this: SendBuffer<T & Expiring>, nowMs: number): [expired: T[], nextMs: number] {
+  /**
+   * Removes the queued items that have expired.
+   * @param isSorted whether the items expire in their order, so that no index is needed
+   * @returns them in order, and the next expiry time
+   */
+  removeExpired(
+    this: SendBuffer<T & Expiring>,
+    nowMs: number,
+    isSorted = false,
+  ): [expired: T[], nextMs: number] {
+    const expiryAt = (at: number): number => this.queuedAt(at)?.expiresAtMs ?? Infinity
+    if (isSorted) {
+      const expired: T[] = []
+      while (expiryAt(0) <= nowMs) expired.push(this.dropOldestQueued())
+      return [expired, expiryAt(0)]
+    }
     // Scan the queue if two samples suggest that much of it has expired, which is then faster.
     const step = Math.floor(this.queueEnd / AMORTIZED_OVER)
-    const isExpired = (at: number): boolean => (this.queuedAt(at)?.expiresAtMs ?? Infinity) <= nowMs
-    const index = isExpired(step) && isExpired(2 * step) ? undefined : this.#indexIfLong()
+    const index =
+      Math.max(expiryAt(step), expiryAt(2 * step)) <= nowMs ? undefined : this.#indexIfLong()
     if (index !== undefined) return [this.#leaveHoles(index.takeExpired(nowMs)), index.earliestMs]
     let nextMs = Infinity
     const expired = this.retain(({ expiresAtMs }) => {

@@ -172,6 +172,7 @@ export function requeue(session: OutboundSession): void {
     if (entry.expiresAtMs < session.nextExpiryMs) session.nextExpiryMs = entry.expiresAtMs
     if (isReply(entry)) session.queuedReplies++
   }
+  if (session.buffer.unacked > 0) session.lastExpiryMs = NaN
   session.buffer.requeueSent()
   session.queuedBytes += session.unackedBytes
   session.unackedBytes = 0
