@@ -308,3 +308,21 @@ it(
     )
   },
 )
+
+it.each(['mesh', 'bus'])('on a %s, a fixed pid that restarts and uses no topics counts no longer', (kind) => {
+  if (kind === 'bus') withBus({ hasRoster: false, isOnHosts: true })
+  cluster((on, world) => {
+    const send = () =>
+      on(1, (node) => (rx.publishOne(node, AnyNews, 'a', 1), rx.whenPublished(node, AnyNews)), 500).values[0]
+    on(2, (node) => rx.listen(node, AnyNews), 1_000)
+    expect(send()).toBe(true)
+    world.pause(2)
+    world.run(20_000)
+    expect([send(), send()]).toEqual([false, false])
+    world.crash(2)
+    world.restart(2)
+    world.run(5_000)
+    send()
+    expect(send()).toBe(true)
+  })
+})
