@@ -4,8 +4,13 @@ import type { Pid } from '../../common/model/pid.ts'
 import { type Environment, runTask } from '../../common/ports/environment.ts'
 import { TimeSlice } from '../receiving/time-slice.ts'
 
-/** The most dead letters of one failure that are reported at once, whatever time that takes. */
-const AT_ONCE_MAX = 32
+/** The dead letters of a failure this small are always reported at once. */
+const FEW = 32
+/**
+ * How many dead letters of larger failures are reported at once in each slice, whatever time that
+ * takes. Those of an ordinary restart or removal thus precede the events that follow it.
+ */
+const AT_ONCE_MAX = 5_000
 
 /** The dead letters that wait to be reported: in order for each peer, and for the peers in turn. */
 export class SlicedReports {
@@ -16,6 +21,8 @@ export class SlicedReports {
   #isScheduled = false
   /** How many dead letters the current slice must still report, even after its time is up. */
   #owed = 0
+  /** What is left of `AT_ONCE_MAX` in the current slice. */
+  #atOnce = 0
   #onDone: (() => void) | undefined
 
   /**
@@ -35,7 +42,9 @@ export class SlicedReports {
     report: (item: T) => void,
   ): void {
     const earlier = this.#waiting.get(pid)
-    if (earlier === undefined && items.length <= AT_ONCE_MAX) {
+    if (items.length > FEW && !this.#isScheduled) this.#startSlice()
+    if (earlier === undefined && items.length <= Math.max(FEW, this.#atOnce)) {
+      this.#atOnce -= items.length
       for (const item of items) report(item)
       return
     }
@@ -48,7 +57,6 @@ export class SlicedReports {
     })
     if (earlier !== undefined) return
     this.#waiting.set(pid, steps)
-    if (!this.#isScheduled) this.#startSlice()
     this.#run(pid, steps)
   }
 
@@ -61,6 +69,7 @@ export class SlicedReports {
   #startSlice(waitingSinceMs?: number): void {
     const sentBefore = this.#sent()
     this.#slice.start(waitingSinceMs)
+    this.#atOnce = AT_ONCE_MAX
     this.#isScheduled = true
     runTask(this.#environment, () => {
       this.#isScheduled = false

@@ -193,6 +193,14 @@ describe('many dead letters', () => {
     expect(Math.max(...tasks)).toBeLessThan(500)
   })
 
+  it('are reported at once up to 5,000, for all peers together', () => {
+    const { world, node } = open()
+    const { letters } = slowlyReported(world, node)
+    for (const pid of [3, 4]) send(node, pid, 4_000)
+    for (const pid of [3, 4]) node.removePeer(pid)
+    expect(letters.length).toSatisfy((count: number) => count >= 4_000 && count < 4_500)
+  })
+
   it('are reported at least as fast as the application sends', () => {
     const { world, node } = open()
     const { tasks } = slowlyReported(world, node)

@@ -134,7 +134,13 @@ export const PLANTED = {
   confirmed: ({ rx }) => replace(rx, 'whenPublished', () => () => of(true)),
   trusted: ({ rx }) => replace(rx, 'whenPublished', () => () => of(true)),
   'false-ends': ({ rx }) => replace(rx, 'whenPublished', () => () => of(false)),
-  'fresh-caches': (self) => (self.gapEnds = () => NEVER),
+  'fresh-caches': ({ rx }) =>
+    replace(
+      rx,
+      'listen',
+      (listen) => (node, topic, pattern, options) =>
+        listen(node, topic, pattern, topic.name === 'changed' ? { missed() {} } : options),
+    ),
   kept: listeningWith(() => filter((_, index) => index !== 10), 'changed'),
   explained: listeningWith(({ missed }) => tap(({ pid }) => missed({ pid, reason: 'lost' }))),
   durable: (self) => (self.state = { save: (id) => of(id) }),

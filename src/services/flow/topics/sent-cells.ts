@@ -15,6 +15,8 @@ const BYTES_MAX = 8 * 2 ** 20
 const BATCH_BYTES = 256
 /** The most memory that sent messages take before a receipt is requested. */
 const UNASKED_BYTES_MAX = 2 ** 20
+/** After this time, a packet's worth of sent messages is enough to request a receipt. */
+const UNASKED_MS_MAX = 250
 
 /** Encoded topic messages (cells) that were sent together, in one `publish` of one packet. */
 interface Batch {
@@ -39,6 +41,7 @@ export class SentCells {
   readonly #batches = new RingQueue<Batch>()
   /** The memory of what has been sent since the last request for a delivery receipt. */
   #unaskedBytes = 0
+  #askedMs = -Infinity
 
   /** The sequence number of the oldest stored message, or `count` if none is stored. */
   get first(): number {
@@ -54,14 +57,17 @@ export class SentCells {
   }
 
   /**
-   * Returns whether to request a delivery receipt now. Receipts are rare, because each costs a packet.
-   * @param spareBytes the memory that the sent messages may take until then
+   * Returns whether to request a delivery receipt now. Each costs a packet, so a fast publisher does
+   * not request one for each packet's worth of messages.
+   * @param spareBytes the memory that its sent messages may take instead
    */
-  needsReceipt(spareBytes: number): boolean {
-    const dueBytes = Math.min(Math.max(spareBytes, PACKET_BYTES), UNASKED_BYTES_MAX)
-    const isDue = this.#unaskedBytes >= dueBytes
-    if (isDue) this.#unaskedBytes = 0
-    return isDue
+  needsReceipt(spareBytes: number, nowMs: number): boolean {
+    const isFast = nowMs - this.#askedMs < UNASKED_MS_MAX
+    const dueBytes = isFast ? Math.min(spareBytes, UNASKED_BYTES_MAX) : 0
+    if (this.#unaskedBytes < Math.max(dueBytes, PACKET_BYTES)) return false
+    this.#unaskedBytes = 0
+    this.#askedMs = nowMs
+    return true
   }
 
   /**

@@ -437,7 +437,7 @@ describe('the limits', () => {
     ['goes before older values when the topic is full', 'ab', { gone: 1 }],
   ])('a tombstone that a lost keeper lacks %s', { tags: 'slow' }, (_, added, afar) =>
     lots(
-      ({ world, set, clear, open }) => {
+      ({ world, set, clear, open, warnings }) => {
         const [near, , far] = [open(1), open(2), open(3, 'gone')]
         for (const subject of ['old', 'gone']) set(1, subject, 1)
         world.run(100)
@@ -449,13 +449,14 @@ describe('the limits', () => {
         world.heal()
         world.run(20_000)
         expect([Object.keys(near.read()), far.read()]).toEqual([['old', ...added], afar])
+        expect(warnings.splice(0)).toEqual(Object.keys(afar).map(() => expect.stringContaining('may return')))
       },
       { retainBytes: 4_096 },
     ))
 
   it('a crash costs no value, neither on the other nodes nor on one that joins a topic full of tombstones', { tags: 'slow' }, () =>
     lots(
-      ({ world, set, open, churn, metric }) => {
+      ({ world, set, open, churn, metric, warnings }) => {
         const maps = [1, 2, 3].map((pid) => open(pid))
         for (const index of upTo(30)) set(1, `long.${index}`, 1)
         world.crash(3)
@@ -465,6 +466,7 @@ describe('the limits', () => {
         churn(1, 100)
         expect(maps.map(({ live }) => live.values.size)).toEqual([30, 30, 30])
         expect([1, 2, 4].map((pid) => metric(pid, 'evictions_total'))).toEqual([0, 0, 0])
+        expect(warnings.splice(0)).toEqual([expect.stringContaining('may return')])
       },
       { retainBytes: 52_000 },
       { peers: 4 },

@@ -218,12 +218,12 @@ it.each(['removePeer', 'close'] as const)('the dead letters of a long queue come
       world.pause(2)
       world.run(7_000)
       world.as(1, (node) => {
-        for (const value of upTo(5_000)) rx.publishOne(node, topicOf('a'), 's', value)
+        for (const value of upTo(6_000)) rx.publishOne(node, topicOf('a'), 's', value)
         if (end === 'close') void node.close()
         else node.removePeer(2)
       })
       world.run(6_000)
-      expect([values.join(), most < 500]).toEqual([upTo(5_000).join(), true])
+      expect([values.join(), most < 500]).toEqual([upTo(6_000).join(), true])
     },
     { peers: 2 },
   ),
