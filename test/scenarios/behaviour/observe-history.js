@@ -47,9 +47,8 @@ function observeMessages({ listeners = [], waits = [], deadLetters = [], feeds =
   }
 }
 
-/** Reports the counters, and what the nodes hold when the cluster has come to rest. */
-function observeState({ counts, maps = [], views = [], watches = [], entries, defects }, observe) {
-  for (const { key, count, atMs } of counts) observe('request', `counter ${key}`, count, [atMs])
+/** Reports what the nodes hold when the cluster has come to rest. */
+function observeState({ maps = [], views = [], watches = [], entries, defects }, observe) {
   for (const map of maps) observe('retainedMap', 'at rest', map)
   for (const view of views) {
     observe('retainedMap', 'at rest', view.maps)
