@@ -15,8 +15,8 @@ const BYTES_MAX = 8 * 2 ** 20
 const BATCH_BYTES = 256
 /** The most memory that sent messages take before a receipt is requested. */
 const UNASKED_BYTES_MAX = 2 ** 20
-/** After this time, a packet's worth of sent messages is enough to request a receipt. */
-const UNASKED_MS_MAX = 250
+/** After this many batches, a full packet's worth of messages is enough to request a receipt. */
+const UNASKED_BATCHES_MAX = 50
 
 /** Encoded topic messages (cells) that were sent together, in one `publish` of one packet. */
 interface Batch {
@@ -41,7 +41,7 @@ export class SentCells {
   readonly #batches = new RingQueue<Batch>()
   /** The memory of what has been sent since the last request for a delivery receipt. */
   #unaskedBytes = 0
-  #askedMs = -Infinity
+  #unaskedBatches = 0
 
   /** The sequence number of the oldest stored message, or `count` if none is stored. */
   get first(): number {
@@ -54,19 +54,19 @@ export class SentCells {
     this.count += count
     this.bytes += bytes
     this.#unaskedBytes += BATCH_BYTES + bytes
+    this.#unaskedBatches++
   }
 
   /**
-   * Returns whether to request a delivery receipt now. Each costs a packet, so a fast publisher does
-   * not request one for each packet's worth of messages.
+   * Returns whether to request a delivery receipt now. Each costs a packet, so a publisher that fills
+   * its packets does not request one for each of them.
    * @param spareBytes the memory that its sent messages may take instead
    */
-  needsReceipt(spareBytes: number, nowMs: number): boolean {
-    const isFast = nowMs - this.#askedMs < UNASKED_MS_MAX
-    const dueBytes = isFast ? Math.min(spareBytes, UNASKED_BYTES_MAX) : 0
+  needsReceipt(spareBytes: number): boolean {
+    const isBulk = this.#unaskedBatches < UNASKED_BATCHES_MAX
+    const dueBytes = isBulk ? Math.min(spareBytes, UNASKED_BYTES_MAX) : 0
     if (this.#unaskedBytes < Math.max(dueBytes, PACKET_BYTES)) return false
-    this.#unaskedBytes = 0
-    this.#askedMs = nowMs
+    this.#unaskedBytes = this.#unaskedBatches = 0
     return true
   }
 
