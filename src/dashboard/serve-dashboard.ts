@@ -24,7 +24,7 @@ import { nodeStatus } from './status-stream.ts'
 import { ENVELOPES, RECORDING, STATUS } from './protocol.ts'
 import { sampleEnvelopes } from './sample-envelopes.ts'
 import type { WatchedNode } from './watched-node.ts'
-import { marked } from '../common/runtime/awaited-calls.ts'
+import { holding } from '../common/runtime/awaited-calls.ts'
 
 /** Options for `serveDashboard`. */
 export interface DashboardOptions {
@@ -77,7 +77,7 @@ export function serveDashboard(
     provide(watched, ENVELOPES, LIVE, () => envelopes),
     provide(watched, RECORDING, DEFAULT_BUFFERING, () => recordingParts(watched)),
   )
-  return marked('serveDashboard', served)
+  return holding('serveDashboard', served)
 }
 
 /** Serves an unlisted stream, and registers its subscribers in `watchers` as dashboards. */

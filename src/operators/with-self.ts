@@ -11,7 +11,7 @@ import { A_MAILBOX } from '../common/handlers/mailbox-rules.ts'
 import { ownPeer } from './internal/own-peer.ts'
 import { PlainLoopback } from './internal/plain-loopback.ts'
 import { rawMailboxOf, setRawMailbox } from '../common/handlers/raw-mailbox.ts'
-import { markedReceipts } from '../common/runtime/awaited-calls.ts'
+import { awaitableReceipts } from '../common/runtime/awaited-calls.ts'
 
 const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
 const RESULTS = new WeakMap<object, Mailbox>()
@@ -84,7 +84,7 @@ function includeSelf(mailbox: Mailbox): Mailbox {
       error: (error) => outbox.error(error),
       complete: () => outbox.complete(),
     },
-    deliver: (envelope) => markedReceipts(deliver(mailbox, loopback, envelope)),
+    deliver: (envelope) => awaitableReceipts(deliver(mailbox, loopback, envelope)),
     ...(mailbox.channel === undefined ? {} : { channel: mailbox.channel.bind(mailbox) }),
     ...(loopback instanceof PlainLoopback
       ? { inbox: mergeInto(mailbox.inbox, loopback.inbox) }

@@ -1,6 +1,6 @@
 /** A callback in the wrong form causes one warning, and one in a right form causes none. */
 import * as t from 'io-ts'
-import { NEVER, type Observable, firstValueFrom as first, of } from 'rxjs'
+import { NEVER, type Observable, firstValueFrom as first, of, retry } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { tempFolder } from '../../harness/temp-folder.js'
@@ -168,7 +168,7 @@ describe.each<[string, (node: ClusterNode) => (job: Loose) => Observable<unknown
 
   it.each<[string, (node: ClusterNode) => unknown]>([
     ['an Observable', () => NEVER],
-    ['an Observable', (node) => node.ready()],
+    ['an Observable', (node) => node.ready().pipe(retry(1))],
     ['a Subscription', () => NEVER.subscribe()],
     ['a Subscription or a timer', () => setTimeout(() => {}, 1)],
   ])('that resolves with %s causes one warning', async (what, result) => {

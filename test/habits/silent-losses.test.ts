@@ -46,7 +46,7 @@ describe.each<[string, () => unknown, boolean]>([
   })
 })
 
-it('a second handler of one name warns only if both take the requests of one mailbox', async () => {
+it('a second handler of one name fails only if both take the requests of one mailbox', async () => {
   const [node] = await openNodes(1)
   const warnings = collectWarnings()
   const until = new Subject<void>()
@@ -57,8 +57,9 @@ it('a second handler of one name warns only if both take the requests of one mai
   until.next()
   for (const mailbox of [node, node.channel('side')]) rx.handle(mailbox, Ask, () => 1).subscribe()
   expect(warnings).toEqual([])
-  for (const mailbox of [rx.withSelf(node), node]) rx.handle(mailbox, Ask, () => 1).subscribe()
-  expect(warnings).toEqual([expect.stringContaining('"ask" has a second handler')])
+  for (const mailbox of [rx.withSelf(node), node])
+    await expect(first(rx.handle(mailbox, Ask, () => 2))).rejects.toThrow('"ask" already has a handler')
+  expect((await rx.request(node, 1, Ask, 0)).msg).toBe(1)
 })
 
 it.each([

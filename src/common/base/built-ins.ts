@@ -41,6 +41,11 @@ export function isSet(value: unknown): value is ReadonlySet<unknown> {
   return value instanceof Set || tagOf(value) === '[object Set]'
 }
 
+/** Returns whether a value is the result of a synchronous generator function. */
+export function isGenerator(value: unknown): value is Generator {
+  return tagOf(value) === '[object Generator]'
+}
+
 /** Returns whether a value is a native promise. Other objects with a `then` method are not. */
 export function isPromise(value: unknown): value is Promise<unknown> {
   if (value instanceof Promise) return true

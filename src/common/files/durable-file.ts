@@ -24,8 +24,9 @@ import { systemEnvironment } from '../runtime/system.ts'
 import type { FilePlace } from './file-head.ts'
 import { StateFolder } from './state-folder.ts'
 import type { Steps } from './steps.ts'
-import { marked, markedChange } from '../runtime/awaited-calls.ts'
+import { holding, awaitableChange } from '../runtime/awaited-calls.ts'
 import { countFailure } from '../handlers/failure-reports.ts'
+import type { Call } from '../ports/call.ts'
 
 const A_NODE: Rule = {
   expected: 'a node, or a mailbox with pid and closed',
@@ -66,7 +67,7 @@ export interface Changes {
    */
   assertOpen(): void
   /** Starts a write. The result emits once all changes so far are durable, in the order of the calls. */
-  whenDurable<Result>(result: Result): Observable<Result>
+  whenDurable<Result>(result: Result): Call<Result>
 }
 
 /**
@@ -104,7 +105,7 @@ export function durableFile<Handle>(
     return () => opened.close()
   })
   const counted = countFailure<Handle>(mailbox, `${CALLS[kind]} ${owner.name}`)
-  return marked(CALLS[kind], handles.pipe(inSubscriberContext, counted, takeUntil(mailbox.closed)))
+  return holding(CALLS[kind], handles.pipe(inSubscriberContext, counted, takeUntil(mailbox.closed)))
 }
 
 /**
@@ -163,14 +164,14 @@ class DurableFile<Handle> implements Changes {
     throw this.#failure ?? closedForGood(`${problem}: ${advice}`)
   }
 
-  whenDurable<Result>(result: Result): Observable<Result> {
-    if (this.#unreported === 0 && !this.#content.isChanged) return markedChange(of(result))
+  whenDurable<Result>(result: Result): Call<Result> {
+    if (this.#unreported === 0 && !this.#content.isChanged) return awaitableChange(of(result))
     const saved = new AsyncSubject<Result>()
     saved.next(result)
     this.#unreported++
     if (this.#waiting.push(saved) === 1) this.#queueWrite()
     // Restore each caller's async context, because one write completes the changes of many callers.
-    return markedChange(inSubscriberContext(saved))
+    return awaitableChange(inSubscriberContext(saved))
   }
 
   *#open(): Steps<void> {

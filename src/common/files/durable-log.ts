@@ -8,6 +8,7 @@ import { JournalFile } from './journal-file.ts'
 import { APPEND, DROP_BEFORE, LogEntries, TRUNCATE_AFTER } from './log-entries.ts'
 import { jsonOf, valueOf } from './saved-value.ts'
 import type { Steps } from './steps.ts'
+import type { Call } from '../ports/call.ts'
 
 const AN_INDEX = integerFrom({ min: 0 })
 const AN_END = countFrom({ min: 0 })
@@ -39,18 +40,18 @@ export interface DurableLog<T> {
    * @param entries each is anything that a durable state can hold, up to 1 MB as JSON
    * @throws ClusterError `INVALID_ARGUMENT` for any other entry, leaving the log unchanged
    */
-  append(entries: readonly T[]): Observable<number>
+  append(entries: readonly T[]): Call<number>
   /**
    * Removes the entries after this index.
    *
    * @throws ClusterError `INVALID_ARGUMENT` if `dropBefore` has removed one of them
    */
-  truncateAfter(index: number): Observable<number>
+  truncateAfter(index: number): Call<number>
   /**
    * Removes the entries before this index, such as those that a snapshot covers. If the index is
    * beyond the end, the log becomes empty, and its next entry gets this index.
    */
-  dropBefore(index: number): Observable<number>
+  dropBefore(index: number): Call<number>
 }
 
 /** Options for `durableLog`. */
@@ -168,7 +169,7 @@ class OpenLog<T> implements Content<DurableLog<T>> {
     return this.#file.close(hasFailed)
   }
 
-  #change(lines: readonly string[]): Observable<number> {
+  #change(lines: readonly string[]): Call<number> {
     this.#changes.assertOpen()
     for (const line of lines) {
       this.#entries.apply(line)

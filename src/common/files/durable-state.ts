@@ -6,6 +6,7 @@ import type { FilePlace } from './file-head.ts'
 import { jsonOf, valueOf } from './saved-value.ts'
 import { readState, writeState } from './state-file.ts'
 import type { Steps } from './steps.ts'
+import type { Call } from '../ports/call.ts'
 
 /** A small value that survives restarts. */
 export interface DurableState<T> {
@@ -27,7 +28,7 @@ export interface DurableState<T> {
    * @throws ClusterError `INVALID_ARGUMENT` for any other value, leaving the state unchanged;
    *   `CLOSED` if the subscription to `durableState` has ended
    */
-  save(value: T): Observable<T>
+  save(value: T): Call<T>
 }
 
 /** Options for `durableState`. */

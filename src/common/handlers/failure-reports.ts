@@ -2,7 +2,7 @@
 import { type MonoTypeOperatorFunction, identity, isObservable, tap } from 'rxjs'
 import { isObject } from '../base/fields.ts'
 import { textProperty } from '../base/thrown-text.ts'
-import { excuse, isDurableResult } from '../runtime/awaited-calls.ts'
+import { excuse } from '../runtime/awaited-calls.ts'
 import { describeThrown, throwSiteOf } from '../ports/facilities/error-reports.ts'
 import { servicesBehind } from '../ports/node-services.ts'
 
@@ -79,7 +79,7 @@ export function countFailure<T>(mailbox: object, name: string): MonoTypeOperator
  * @param job a phrase that names the job in the warning
  */
 export function checkJobResult(mailbox: object, job: string, result: unknown): void {
-  if (!isObject(result) || isDurableResult(result)) return
+  if (!isObject(result)) return
   const isRunning = typeof (result['unsubscribe'] ?? result['hasRef']) === 'function'
   if (!isObservable(result) && !isRunning) return
   excuse(result)

@@ -29,7 +29,7 @@ const HOLDING = new Set(
  * The calls that emit several values. The warning suggests `lastValueFrom` for them, because
  * `firstValueFrom` would cancel the rest of their work.
  */
-const MANY_VALUED = new Set(['deliver', 'the pipe of store.withLock'])
+const MANY_VALUED = new Set(['the pipe of deliver', 'the pipe of store.withLock'])
 
 /**
  * The stack trace of the code that awaited a call. Its first `depth` frames are inside the library.

@@ -14,7 +14,7 @@ import {
 import type { Index, Term } from '../consensus/raft/raft-log.ts'
 import type { Replica } from './replica.ts'
 import { A_FUNCTION, checkArgument, withMethods } from '../../common/model/check-arguments.ts'
-import { marked } from '../../common/runtime/awaited-calls.ts'
+import { holding } from '../../common/runtime/awaited-calls.ts'
 import { STOP_ADVICE, runJob, workWithin } from '../../common/handlers/run-job.ts'
 import { REPLICA_OWNERS } from './admin/node-replicas.ts'
 import { servicesBehind } from '../../common/ports/node-services.ts'
@@ -74,8 +74,9 @@ export interface LeadershipTerm {
  * @returns an Observable of the values from each term's job, in order
  */
 export function whileLeader<T>(
-  replica: Pick<Replica<unknown, never, unknown>, 'status'> &
-    Partial<Pick<Replica<unknown, never, unknown>, 'read'>>,
+  replica: Pick<Replica<unknown, never, unknown>, 'status'> & {
+    read?<R>(look: (state: unknown, index: Index) => R): Observable<R>
+  },
   project: (leadership: LeadershipTerm & { readonly signal: AbortSignal }) => ObservableInput<T>,
 ): Observable<T> {
   checkArgument('whileLeader', 'replica', replica, A_REPLICA)
@@ -84,7 +85,7 @@ export function whileLeader<T>(
     const owner = REPLICA_OWNERS.get(replica.status)
     if (owner !== undefined) owner.hasJobs = true
   }
-  return marked('whileLeader', leaderJobs(replica, project).pipe(tap({ subscribe })))
+  return holding('whileLeader', leaderJobs(replica, project).pipe(tap({ subscribe })))
 }
 
 /**

@@ -20,6 +20,7 @@ import { MapView } from './retained/maps/map-view.ts'
 import { retainedTopicOf } from './retained/retained-topics.ts'
 import { type WhenCompleteOptions, whenComplete } from './retained/maps/when-complete.ts'
 import { A_PATTERN } from './topics/subjects.ts'
+import type { Call } from '../../common/ports/call.ts'
 
 /** Options for `retainedMap`. */
 export interface RetainedMapOptions {
@@ -59,11 +60,11 @@ export interface RetainedMap<T = unknown> extends Observable<RetainedUpdate<T>> 
    * the nodes that are missing and emits false. It also emits false if the node closes.
    *
    *     prices.subscribe()
-   *     await firstValueFrom(prices.whenComplete())
+   *     await prices.whenComplete()
    *
    * It subscribes to the map only while it waits, so keep a subscription of your own to read `values`.
    */
-  whenComplete(options?: WhenCompleteOptions): Observable<boolean>
+  whenComplete(options?: WhenCompleteOptions): Call<boolean>
 }
 
 /**

@@ -23,7 +23,6 @@ const PARTS = { required: { name: A_NAME, request: A_SCHEMA, reply: A_SCHEMA } }
  * @example
  * ```ts
  * import { createNode, defineRequest, handle, request } from 'rx-cluster'
- * import { firstValueFrom } from 'rxjs'
  * import { z } from 'zod'
  *
  * const Price = defineRequest({ name: 'price', request: z.string(), reply: z.number() })
@@ -32,7 +31,7 @@ const PARTS = { required: { name: A_NAME, request: A_SCHEMA, reply: A_SCHEMA } }
  * const shop = await createNode({ cluster: 'price', peers }, 2)
  *
  * handle(shop, Price, ({ msg }) => msg.length).subscribe()
- * const { msg } = await firstValueFrom(request(client, 2, Price, 'gold'))
+ * const { msg } = await request(client, 2, Price, 'gold')
  * console.log(msg + 1) // 5
  * await Promise.all([client.close(), shop.close()])
  * ```

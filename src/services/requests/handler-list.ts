@@ -1,31 +1,23 @@
-/**
- * Warns of two handlers for the same request name on one inbox, since both would run each request.
- */
-import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
+/** Allows one handler for each request name on an inbox, since two would both run each request. */
+import { invalidArgument } from '../../common/model/check-arguments.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
-import { servicesBehind } from '../../common/ports/node-services.ts'
-import { systemEnvironment } from '../../common/runtime/system.ts'
+import { Subscription } from 'rxjs'
 
-/** The active handlers, keyed by inbox and then by request name. */
-const HANDLERS = new WeakMap<object, Map<string, Set<unknown>>>()
-const OF_NO_NODE = new ErrorReports(systemEnvironment)
+/** The names of the requests that have a handler, by inbox. */
+const HANDLED = new WeakMap<object, Set<string>>()
 
-/** Registers a handler, and warns if it is a duplicate. @returns a function that unregisters it */
-export function listHandler(mailbox: Pick<Mailbox, 'inbox'>, name: string): () => void {
-  const byName = HANDLERS.get(mailbox.inbox) ?? new Map<string, Set<unknown>>()
-  const handlers = byName.get(name) ?? new Set()
-  HANDLERS.set(mailbox.inbox, byName.set(name, handlers))
-  if (handlers.size > 0) {
-    const errors = servicesBehind(mailbox)?.errors ?? OF_NO_NODE
-    errors.warnOnce(
-      `second handler ${name}`,
-      `the request "${name}" has a second handler on one mailbox, so each request to this pid ` +
-        'runs twice: subscribe to handle() only once, and end the former subscription first',
-    )
+/**
+ * Registers a handler until the result is unsubscribed.
+ * @throws ClusterError `INVALID_ARGUMENT` if the request already has one
+ */
+export function listHandler({ inbox }: Pick<Mailbox, 'inbox'>, name: string): Subscription {
+  const names = HANDLED.get(inbox) ?? new Set()
+  if (names.has(name)) {
+    throw invalidArgument('handle', [
+      `the request "${name}" already has a handler on this mailbox: subscribe only once, and if a ` +
+        'dev server has reloaded this module, close the former node and open a new one',
+    ])
   }
-  const unlist = (): void => {
-    if (handlers.delete(unlist) && handlers.size === 0) byName.delete(name)
-  }
-  handlers.add(unlist)
-  return unlist
+  HANDLED.set(inbox, names.add(name))
+  return new Subscription(() => names.delete(name))
 }

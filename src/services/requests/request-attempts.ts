@@ -37,12 +37,14 @@ export interface AttemptOptions {
   /** The name of the request's definition, for error messages. */
   readonly name: string | undefined
   readonly hasRetries: boolean
+  /** Whether a retry may send the request to a new process, although the former one may have run it. */
+  readonly mayRunAgain: boolean
 }
 
 /**
  * Sends a request and waits for its reply. While the peer process that may be running the request
- * is alive, all attempts share one delivery, so no process runs it twice. After a restart or a
- * refusal, the request is resent, at most once per attempt.
+ * is alive, all attempts share one delivery, so no process runs it twice. After a refusal, or
+ * after a restart if `mayRunAgain` allows it, the request is resent, at most once per attempt.
  */
 export class RequestAttempts implements Requester, PeerWatcher {
   readonly #subscriber: Subscriber<Envelope>
@@ -233,6 +235,12 @@ export class RequestAttempts implements Requester, PeerWatcher {
    * Otherwise fails the attempt, so that the next one resends.
    */
   #onLost(error: ClusterError): void {
+    if (this.#options.hasRetries && !this.#options.mayRunAgain) {
+      const message =
+        `peer ${this.#outgoing.pid} restarted before it replied, and the request is not sent ` +
+        'again, because it may have run: pass idempotent: true if it may run twice'
+      return this.onError(new ClusterError('PEER_DOWN', message))
+    }
     this.#state = 'lost'
     if (this.#current?.closed !== false) return
     if (this.#sentByCurrent) this.#fail(error)

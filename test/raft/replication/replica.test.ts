@@ -193,7 +193,7 @@ describe('a replica', () => {
       const options = { group, members: [1], storage, machine, electionTimeoutMs: 100 }
       return openReplica(node, options)
     })
-    await Promise.all([ones?.propose(1), tens?.propose(10)].map((one = NEVER) => outcomeOf(one)))
+    await Promise.all([ones?.propose(1), tens?.propose(10)].map((one) => outcomeOf(one ?? NEVER)))
     expect(await outcomeOf(ones?.read(({ value }) => value) ?? NEVER)).toBe(1)
     expect(await outcomeOf(tens?.read(({ value }) => value) ?? NEVER)).toBe(10)
   })

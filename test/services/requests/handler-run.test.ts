@@ -1,62 +1,17 @@
-/** The slots of `handle` for requests by pid, and the warning of sources that keep them. */
-import { NEVER, Subject, map, startWith, takeUntil, timer } from 'rxjs'
-import { expect, it } from 'vitest'
+/** The slots of `handle` for requests by pid, and how a close waits for them. */
+import * as t from 'io-ts'
+import { EMPTY, NEVER, type Observable, concat, of, Subject, map, takeUntil, timer } from 'rxjs'
+import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
-import { AnyWork, type On, Work, cluster, upTo } from '../flow/cluster.ts'
+import { simulateAsync } from '../../../src/testing.ts'
+import { allowWarnings } from '../../warnings.ts'
+import { AnyWork, type On, Work, cluster } from '../flow/cluster.ts'
 import { warningsOf } from '../flow/warnings-of.ts'
 
-const ADVICE = 'end them with take(1), or set the option endAtFirstReply to true'
+const Last = rx.defineTopic({ name: 'last', value: t.number })
 const PENDING = new Promise<number>(() => {})
 const ask = (on: On, value: unknown = 0, ms = 10) =>
   on(1, (node) => rx.request(node, 2, AnyWork, value), ms)
-/** Replies at once, and goes on unless the request is 1. */
-const lasting = ({ msg }: { msg: number }) => (msg === 1 ? 1 : NEVER.pipe(startWith(1)))
-const warningOf = (count: number, slots = '') =>
-  `the handler of "work" has sources that go on after their first reply to a request by pid (${count})${slots}: ` +
-  `${ADVICE}, or to false if that is intended`
-
-it.each([
-  [undefined, [warningOf(101)]],
-  [false, []],
-])(
-  'with endAtFirstReply: %s, warns of more than 100 sources that go on',
-  (endAtFirstReply, expected) =>
-    cluster(
-      (on, world) => {
-        on(2, (node) => rx.handle(node, Work, lasting, { endAtFirstReply }))
-        const warnings = warningsOf(world.node(2))
-        for (const value of [1, 1, ...upTo(100).fill(0)]) ask(on, value, 0)
-        world.run(50)
-        expect(warnings).toEqual([])
-        for (const _ of upTo(2)) ask(on)
-        expect(warnings).toEqual(expected)
-      },
-      { peers: 2 },
-    ),
-)
-
-it.each([
-  [1, []],
-  [2, [warningOf(2, ', and they count towards its concurrency of 4')]],
-])('warns once at a refusal if half of the slots have replied: %i of 4', (replied, expected) =>
-  cluster(
-    (on, world) => {
-      const work = (request: { msg: number }) => (request.msg === 2 ? NEVER : lasting(request))
-      on(2, (node) => rx.handle(node, Work, work, { concurrency: 4 }))
-      const warnings = warningsOf(world.node(2))
-      for (const index of upTo(4)) ask(on, index < replied ? 0 : 2)
-      const refused = [ask(on), ask(on)]
-      expect(warnings).toEqual(expected)
-      expect(refused[1]?.error?.cause).toMatchObject({
-        code: 'OVERLOADED',
-        message:
-          'the handler of "work" is at its concurrency limit of 4, and sources that go on after their ' +
-          `first reply hold slots (${replied}): ${ADVICE}`,
-      })
-    },
-    { peers: 2 },
-  ),
-)
 
 it('an invalid request is reported, and takes neither a slot nor an index', () =>
   cluster(
@@ -136,3 +91,125 @@ it.each([
     { peers: 2 },
   ),
 )
+
+it.each([
+  ['an array', [1, 2], [1, 2]],
+  ['an empty array', [], []],
+  ['a Set', new Set([1]), 'REMOTE_ERROR REPLY_NOT_SENT'],
+  ['an iterator of a Map', new Map([[1, 2]]).values(), 'REMOTE_ERROR REPLY_NOT_SENT'],
+])('%s is one reply, as from an async handler', async (_, result, expected) => {
+  allowWarnings(/cannot send/)
+  const Any = rx.defineRequest({ name: 'any', request: t.boolean, reply: t.unknown })
+  await simulateAsync({ peers: 2, connected: true }, async (world) => {
+    const handler = ({ msg }: { msg: boolean }) => (msg ? Promise.resolve(result) : result)
+    world.as(2, (node) => node.deadLetters.subscribe())
+    world.as(2, (node) => rx.handle(node, Any, handler, { offer: true }).subscribe())
+    for (const target of [2, rx.oneOf()]) {
+      for (const isAsync of [false, true]) {
+        const outcome = await world.as(1, (node) =>
+          rx.request(node, target, Any, isAsync).then(
+            ({ msg }) => msg,
+            ({ code, cause }) => `${code} ${cause?.code}`,
+          ),
+        )
+        expect(outcome).toEqual(expected)
+      }
+    }
+  })
+})
+
+describe('a close', () => {
+  /** Node 2 answers after `msg` ms, or never if that is 0. Returns a function that closes it. */
+  function provide(on: On, options: rx.HandleOptions<number> = {}, after: Observable<number> = EMPTY) {
+    const work = ({ msg }: { msg: number }) => (msg === 0 ? NEVER : concat(timer(msg).pipe(map(() => msg)), after))
+    on(2, (node) => rx.handle(node, Work, work, options))
+    return () => on(2, (node) => (void node.close(), node.closed), 0)
+  }
+
+  it('waits for the running requests by pid, and refuses new ones', () =>
+    cluster(
+      (on, world) => {
+        const close = provide(on)
+        const running = [300, 600].map((ms) => ask(on, ms))
+        const closed = close()
+        expect(ask(on, 1).error?.cause).toMatchObject({ code: 'NOT_SERVED', refused: true })
+        world.run(500)
+        expect(closed.end).toBe('open')
+        world.run(200)
+        expect([closed.end, ...running.map(({ values }) => values[0]?.msg)]).toEqual(['complete', 300, 600])
+      },
+      { peers: 2 },
+    ))
+
+  it('does not wait for a request that has replied, and goes on', () =>
+    cluster(
+      (on, world) => {
+        const close = provide(on, { endAtFirstReply: false }, NEVER)
+        const running = ask(on, 100)
+        const closed = close()
+        world.run(200)
+        expect([closed.end, running.end]).toEqual(['complete', 'complete'])
+      },
+      { peers: 2 },
+    ))
+
+  it('gives an abandoned request half of its time, and then hands over its jobs', () =>
+    cluster(
+      (on, world) => {
+        const close = provide(on)
+        const warnings = warningsOf(world.node(2))
+        on(2, (node) => rx.onOneNode(node, 'job', () => NEVER), 5_000)
+        const next = on(1, (node) => rx.onOneNode(node, 'job', () => of('runs')))
+        const heard = on(1, (node) => rx.listen(node, Last))
+        ask(on, 0, 6_000)
+        world.as(2, (node) => node.closing.subscribe(() => timer(2_400).subscribe(() => rx.publishOne(node, Last, 'a', 1))))
+        const closed = close()
+        world.run(2_450)
+        expect(closed.end).toBe('open')
+        world.run(300)
+        expect([closed.end, next.values, heard.values.length]).toEqual(['complete', ['runs'], 1])
+        expect(warnings).toEqual([
+          expect.stringContaining('will wait up to 5 s (closeTimeoutMs) for its requests by pid to end (1 for "work")'),
+          expect.stringContaining('has stopped waiting for its requests by pid to end (1 for "work")'),
+        ])
+      },
+      { peers: 2 },
+    ))
+})
+
+it.each([
+  [undefined, 'PEER_DOWN', 1],
+  [true, 'complete', 2],
+])('with idempotent: %s, a retry after a restart ends with %s, and %i runs', (idempotent, end, runs) =>
+  cluster(
+    (on, world) => {
+      let started = 0
+      const provide = () => on(2, (node) => rx.handle(node, Work, () => (started++ === 0 ? NEVER : 1)), 0)
+      provide()
+      const call = on(1, (node) => rx.request(node, 2, Work, 0, { retry: 5, idempotent }))
+      world.crash(2)
+      world.run(300)
+      world.restart(2)
+      provide()
+      world.run(30_000)
+      expect([call.end, started]).toEqual([end, runs])
+      if (!idempotent) expect(call.error?.message).toContain('pass idempotent: true')
+    },
+    { peers: 2 },
+  ),
+)
+
+it('a request of void needs no value', () =>
+  cluster((on) => {
+    const Ping = rx.defineRequest({ name: 'ping', request: t.void, reply: t.literal('pong') })
+    on(2, (node) => rx.handle(node, Ping, () => 'pong', { offer: true }))
+    for (const target of [2, rx.oneOf()])
+      expect(on(1, (node) => rx.request(node, target, Ping)).values).toMatchObject([{ msg: 'pong' }])
+    // @ts-expect-error the value of `Work` is a number
+    on(1, (node) => rx.request(node, 2, Work))
+  }))
+
+it('a BROADCAST with a definition is refused with the advice to use providers', () =>
+  cluster((on) => {
+    expect(on(1, (node) => rx.request(node, rx.BROADCAST, Work, 1)).error?.message).toContain('providers(node, definition)')
+  }))

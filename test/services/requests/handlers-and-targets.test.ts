@@ -11,7 +11,6 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import { simulateAsync } from '../../../src/testing.ts'
 import { AnyWork, Work, cluster, see, upTo } from '../flow/cluster.ts'
-import { warningsOf } from '../flow/warnings-of.ts'
 import { allowWarnings } from '../../warnings.ts'
 
 interface Row {
@@ -22,6 +21,8 @@ interface Row {
   /** What happens to a request by another node to this pid, and to all others if that differs. */
   readonly byPid: string
   readonly others?: string
+  /** What happens to a request by pid with `endAtFirstReply: false`, if that differs. */
+  readonly unended?: string
 }
 
 const Ask = rx.defineRequest({ name: 'ask', request: t.null, reply: t.unknown })
@@ -32,22 +33,22 @@ const fail = () => {
 const ROWS: readonly Row[] = [
   { text: 'returns `1`', handler: () => 1, byPid: '`1`' },
   { text: 'returns a promise of `1`', handler: async () => 1, byPid: '`1`' },
-  { text: 'returns `[[1, 2]]`', handler: () => [[1, 2]], byPid: '`[1,2]`' },
-  { text: 'returns `[1, 2, 3]`', handler: () => [1, 2, 3], byPid: '`1`; sends 3 replies', others: '`1`' },
-  { text: 'returns `of(1, 2, 3)`', handler: () => of(1, 2, 3), byPid: '`1`; sends 3 replies', others: '`1`' },
+  { text: 'returns `[[1, 2]]`', handler: () => [[1, 2]], byPid: '`[[1,2]]`' },
+  { text: 'returns `[1, 2, 3]`', handler: () => [1, 2, 3], byPid: '`[1,2,3]`' },
+  { text: 'returns `of(1, 2, 3)`', handler: () => of(1, 2, 3), byPid: '`1`', unended: '`1`; sends 3 replies' },
   {
     text: 'is an async generator of 1, 2, 3',
     handler: async function* () {
       yield* [1, 2, 3]
     },
-    byPid: '`1`; sends 3 replies',
-    others: '`1`',
+    byPid: '`1`',
+    unended: '`1`; sends 3 replies',
   },
   {
     text: 'returns a `BehaviorSubject` of `1`',
     handler: () => new BehaviorSubject(1),
-    byPid: '`1`; keeps its slot',
-    others: '`1`',
+    byPid: '`1`',
+    unended: '`1`; keeps its slot',
   },
   { text: 'returns `EMPTY`', handler: () => EMPTY, byPid: '`REQUEST_TIMEOUT`', others: '`REPLY_INVALID`' },
   {
@@ -67,8 +68,8 @@ const ROWS: readonly Row[] = [
   {
     text: 'emits `1`, and then an error',
     handler: () => concat(of(1), throwError(fail)),
-    byPid: '`1`; calls `failed`',
-    others: '`1`',
+    byPid: '`1`',
+    unended: '`1`; calls `failed`',
   },
   {
     text: 'gets an invalid request',
@@ -87,7 +88,7 @@ const ROWS: readonly Row[] = [
 ]
 
 /** Node 2 handles the request. Returns what happens, in the words of the table. */
-async function outcomeOf(row: Row, caller: number, target: number | rx.OneOf, endAtFirstReply?: true) {
+async function outcomeOf(row: Row, caller: number, target: number | rx.OneOf, endAtFirstReply?: false) {
   const facts: unknown[] = []
   await simulateAsync({ peers: 2, connected: true }, async (world) => {
     const [failed, letters] = [[] as unknown[], world.as(2, (node) => see(node.deadLetters))]
@@ -123,7 +124,7 @@ describe.each([false, true])('while tracing is %s', (isTraced) => {
     for (const [caller, target] of others) {
       expect(await outcomeOf(row, caller, target)).toBe(row.others ?? row.byPid)
     }
-    if (row.others === '`1`') expect(await outcomeOf(row, 1, 2, true)).toBe('`1`')
+    expect(await outcomeOf(row, 1, 2, false)).toBe(row.unended ?? row.byPid)
   })
 })
 
@@ -145,32 +146,16 @@ it('the manual has the main rows of the same table', async () => {
   await expect(readFileSync(path, 'utf8').replace(table, lines.join(''))).toMatchFileSnapshot(fileURLToPath(path))
 })
 
-describe('sources that go on after their reply by pid', () => {
-  it.each([
-    [{ concurrency: 8 }, 20, 8, 1],
-    [{}, 100, 100, 0],
-    [{}, 300, 300, 1],
-    [{ concurrency: 8, endAtFirstReply: false }, 20, 8, 0],
-    [{ concurrency: 8, endAtFirstReply: true }, 300, 300, 0],
-  ])('with %j: of %i calls, %i are answered, with %i warnings', (options, calls, answered, warned) =>
-    cluster((on, world) => {
-      const warnings = warningsOf(world.node(2))
-      on(2, (node) => rx.handle(node, Work, () => new BehaviorSubject(1), options))
-      const all = upTo(calls).map(() => on(1, (node) => rx.request(node, 2, Work, 0), 10))
-      expect(all.filter(({ end }) => end === 'complete')).toHaveLength(answered)
-      expect(warnings).toEqual(upTo(warned).map(() => expect.stringMatching(/"work".*endAtFirstReply/)))
-      if (answered < calls) expect(all.at(-1)?.error?.message).toContain('endAtFirstReply')
-    }),
-  )
-
-  it('no longer count once they have ended', () =>
-    cluster((on, world) => {
-      const warnings = warningsOf(world.node(2))
-      on(2, (node) => rx.handle(node, Work, () => timer(1)))
-      const all = upTo(150).map(() => on(1, (node) => rx.request(node, 2, Work, 0), 10))
-      expect([all.filter(({ end }) => end === 'complete').length, warnings]).toEqual([150, []])
-    }))
-})
+it.each([
+  [undefined, 20],
+  [false, 8],
+])('with endAtFirstReply: %s and 8 slots, sources that go on answer %i of 20 calls by pid', (endAtFirstReply, answered) =>
+  cluster((on) => {
+    on(2, (node) => rx.handle(node, Work, () => new BehaviorSubject(1), { concurrency: 8, endAtFirstReply }))
+    const all = upTo(20).map(() => on(1, (node) => rx.request(node, 2, Work, 0), 10))
+    expect(all.filter(({ end }) => end === 'complete')).toHaveLength(answered)
+  }),
+)
 
 it('a retry to the own pid finds a handler that starts later', () =>
   cluster((on, world) => {

@@ -1,4 +1,5 @@
 /** Typed mailboxes and defined requests. */
+import type { Call } from '../../../src/index.ts'
 import { type Observable, delay, filter, map, merge, of } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest'
 import * as t from 'io-ts'
@@ -243,22 +244,22 @@ describe('a defined request', () => {
   })
 
   it('has the types of its schemas', () => {
-    expectTypeOf(request(one, 2, Length, 'a')).toEqualTypeOf<Observable<Envelope<number>>>()
+    expectTypeOf(request(one, 2, Length, 'a')).toEqualTypeOf<Call<Envelope<number>>>()
     // @ts-expect-error the value is a string
     void request(one, 2, Length, 7)
     // @ts-expect-error the reply is a number
     void handle(two, Length, () => 'a')
+    // @ts-expect-error an array is one reply
     void handle(two, Length, ({ msg }) => [msg.length])
     void handle(two, Length, async ({ msg }) => msg.length)
   })
 
-  it('whose reply is an array needs it wrapped, so that it is one reply', () => {
+  it('whose reply is an array returns it as it is', () => {
     const Range = defineRequest({ name: 'range', request: t.number, reply: t.array(t.number) })
-    // @ts-expect-error the elements of an array are replies
     void handle(two, Range, () => [0, 1])
     void handle(two, Range, async () => [0, 1])
     void handle(two, Range, () => of([0, 1]))
-    handle(two, Range, ({ msg }) => [[0, msg]]).subscribe()
+    handle(two, Range, ({ msg }) => [0, msg]).subscribe()
     const reply = outcomeOf(request(one, 2, Range, 1, options()))
     world.run(100)
     expect(reply).toEqual([[0, 1]])

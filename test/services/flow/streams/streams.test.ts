@@ -303,7 +303,7 @@ describe('handle', () => {
         handle(node, Work, (_, __, { signal }) => {
           signal.addEventListener('abort', () => ends.push('aborted'))
           return interval(20).pipe(finalize(() => ends.push('unsubscribed')))
-        }),
+        }, { endAtFirstReply: false }),
       )
       on(1, (node) => request(node, 2, Work, 0))
       world.as(2, (node) => void node.close())

@@ -69,7 +69,7 @@ it('services and topics appear with their names and values', async () => {
   const Pay = defineRequest({ name: 'pay', request: t.string, reply: t.number })
   const Paid = defineTopic({ name: 'paid', value: t.number })
   const protocol: Scenario['protocol'] = (node) => {
-    if (node.pid === 2) return rx.merge(handle(node, Pay, () => [42], { offer: true }).pipe(rx.ignoreElements()), listen(node, Paid))
+    if (node.pid === 2) return rx.merge(handle(node, Pay, () => 42, { offer: true }).pipe(rx.ignoreElements()), listen(node, Paid))
     return rx.timer(100).pipe(rx.switchMap(() => request(node, oneOf(), Pay, 'order-1'))).pipe(rx.map(() => 42), publish(node, Paid, 'eu'), rx.ignoreElements())
   }
   const { failure } = await explore({ scenario: { ...base, protocol }, shrink: false, progress: false })

@@ -1,5 +1,5 @@
 /** Handlers that do not settle after their callers have left. */
-import { type Observable, Subject, take } from 'rxjs'
+import { type Observable, Subject, of, take } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../../src/index.ts'
 import { Numbers, Work, cluster } from '../../cluster.ts'
@@ -18,7 +18,7 @@ describe.each(['stream', 'request'] as const)('a %s whose handler never settles'
     // Stands for a promise, which the simulator refuses.
     // oxlint-disable-next-line unicorn/no-thenable
     const pending = { then: (resolve: () => void) => void (stuck.settle = resolve) }
-    const handler = () => (stuck.settle ? [7] : (pending as unknown as PromiseLike<number>))
+    const handler = () => (stuck.settle ? of(7) : (pending as unknown as PromiseLike<number>))
     const provide = (node: rx.ClusterNode): Observable<unknown> =>
       kind === 'stream'
         ? rx.serve(node, Numbers, handler, options)

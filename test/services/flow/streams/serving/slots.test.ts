@@ -10,7 +10,7 @@ import type { Service } from '../../../../../src/services/flow/streams/serving/s
 import * as slotting from '../../../../../src/services/flow/streams/serving/slots.ts'
 import { manualTime, upTo } from '../../manual-time.ts'
 
-const { ABANDONED_ADVICE, FOLLOWED_ADVICE, PermitQueue, describeHolders, freeSlot, takeSlot } = slotting
+const { ABANDONED_ADVICE, PermitQueue, describeHolders, freeSlot, takeSlot } = slotting
 
 describe('a PermitQueue', () => {
   function full(concurrency: number) {
@@ -90,17 +90,16 @@ describe('a PermitQueue', () => {
   })
 })
 
-it('slots report each refusal and each release', () => {
+it('slots report each release', () => {
   const events: string[] = []
   const slots = {
     concurrency: 1,
     running: 0,
-    onRefused: () => events.push('refused'),
     onFreed: () => events.push('freed'),
   }
   expect([takeSlot(slots), takeSlot(slots), slots.running]).toEqual([true, false, 1])
   freeSlot(slots)
-  expect([events, slots.running]).toEqual([['refused', 'freed'], 0])
+  expect([events, slots.running]).toEqual([['freed'], 0])
 })
 
 it.each([
@@ -112,10 +111,6 @@ it.each([
   [
     { abandoned: 2 },
     `, and 2 handlers are still running for callers that gave up: ${ABANDONED_ADVICE}`,
-  ],
-  [
-    { replied: 3 },
-    `, and sources that go on after their first reply hold slots (3): ${FOLLOWED_ADVICE}`,
   ],
 ])('a refusal names the holders %j', (holders, text) => {
   expect(describeHolders({ concurrency: 3, running: 3, ...holders })).toBe(text)
