@@ -1,7 +1,7 @@
 /** The function `withSelf`. */
 import { EMPTY, Observable, catchError, concat, defer, map, merge, throwError } from 'rxjs'
 import { checkArgument } from '../common/model/check-arguments.ts'
-import type { Envelope, OutgoingEnvelope } from '../common/model/envelope.ts'
+import type { Envelope, MsgId, OutgoingEnvelope } from '../common/model/envelope.ts'
 import type { Link } from '../common/model/peer.ts'
 import { BROADCAST, type Pid } from '../common/model/pid.ts'
 import type { Loopback } from '../common/ports/loopback.ts'
@@ -111,7 +111,7 @@ function send({ pid, outbox }: Mailbox, loopback: Loopback, envelope: OutgoingEn
   // letter for each receiver.
   if (msgId === undefined) outbox.next({ ...own, pid })
   if (envelope.pid === BROADCAST)
-    outbox.next(msgId === undefined ? envelope : { ...envelope, msgId })
+    outbox.next(msgId === undefined ? envelope : withId(envelope, msgId))
 }
 
 function deliver(mailbox: Mailbox, loopback: Loopback, envelope: OutgoingEnvelope): Receipts {
@@ -120,7 +120,7 @@ function deliver(mailbox: Mailbox, loopback: Loopback, envelope: OutgoingEnvelop
   if (ofSelf === undefined) return mailbox.deliver(envelope)
   if (envelope.pid !== BROADCAST) return ofSelf
   const { msgId } = ofSelf
-  const ofPeers = mailbox.deliver({ ...envelope, msgId })
+  const ofPeers = mailbox.deliver(withId(envelope, msgId))
   // Postpone errors until all receipts have settled, so that one failed receiver does not cancel
   // the others.
   const all = defer(() => {
@@ -142,6 +142,15 @@ function ownCopy(pid: Pid, envelope: OutgoingEnvelope): OutgoingEnvelope | undef
   // Drop `transfer` from this node's copy, because the buffers can be handed over only once, to the
   // peers.
   return envelope?.pid === BROADCAST ? { ...envelope, transfer: undefined } : undefined
+}
+
+/**
+ * Gives the peers' copy of a broadcast the id of the node's own copy. Drops the `incarnation` of a
+ * forwarded envelope, because the outbox would otherwise replace that id.
+ */
+function withId(envelope: OutgoingEnvelope, msgId: MsgId | undefined): OutgoingEnvelope {
+  const { incarnation: _sender, ...own } = envelope as OutgoingEnvelope & Partial<Envelope>
+  return { ...own, msgId }
 }
 
 /** Merges the node's own envelopes into `inbox`. The result ends when `inbox` does. */

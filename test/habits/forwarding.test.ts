@@ -1,15 +1,21 @@
 /** Envelopes that are passed on by a spread, and replies that are sent twice. */
-import { firstValueFrom as first, map } from 'rxjs'
-import { expect, it } from 'vitest'
+import { bufferCount, firstValueFrom as first, map } from 'rxjs'
+import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import {
+  BROADCAST,
+  type ClusterNode,
   type Envelope,
+  type Mailbox,
+  type OutgoingEnvelope,
+  dedupe,
   defineRequest,
   handle,
   oneOf,
   reply,
   replyWith,
   request,
+  withSelf,
 } from '../../src/index.ts'
 import { collectWarnings, nextTurn, openNodes, until } from './kit.ts'
 
@@ -46,26 +52,49 @@ it("a request keeps an id of its caller's own", async () => {
   expect((await first(request(caller, { pid: 2, msg: '', msgId: 7 }))).msg).toBe(7)
 })
 
-it.each(['outbox', 'deliver'])(
-  '%s keeps forwarded ids, and warns once they are of two senders',
-  async (way) => {
-    const [sink, proxy, one, other] = await openNodes(4)
+describe.each(['outbox', 'deliver'])('through %s', (way) => {
+  const send = (mailbox: Mailbox, envelope: OutgoingEnvelope): unknown =>
+    way === 'outbox' ? mailbox.outbox.next(envelope) : mailbox.deliver(envelope).subscribe()
+  /** Wraps the outbox, so that `withSelf` cannot find the node behind it. */
+  const wrapped = (node: ClusterNode): Mailbox => {
+    const { pid, inbox, peers, links, closed } = node
+    const outbox = { next: (one: OutgoingEnvelope) => node.outbox.next(one), error() {}, complete() {} }
+    return { pid, inbox, peers, links, closed, outbox, deliver: (one) => node.deliver(one) }
+  }
+
+  it.each<[string, (node: ClusterNode) => Mailbox]>([
+    ['a node', (node) => node],
+    ['a channel', (node) => node.channel('relay')],
+    ['withSelf', (node) => withSelf(node)],
+  ])('dedupe passes what %s forwards for two senders', async (_, mailboxOf) => {
+    const [sink, proxy, ...senders] = await openNodes(4)
     const warnings = collectWarnings()
     const ids: number[] = []
-    sink.inbox.subscribe(({ msgId }) => ids.push(msgId))
-    proxy.inbox.subscribe((envelope) => {
-      if (way === 'outbox') proxy.outbox.next({ ...envelope, pid: 1 })
-      else proxy.deliver({ ...envelope, pid: 1 }).subscribe()
-    })
-    for (const msg of [1, 2]) one.outbox.next({ pid: 2, msg })
-    await until(() => ids.length === 2)
-    expect(warnings).toEqual([])
-    for (const msg of [1, 2]) other.outbox.next({ pid: 2, msg })
+    mailboxOf(sink).inbox.pipe(dedupe(100)).subscribe(({ msgId }) => ids.push(msgId))
+    proxy.inbox.subscribe((envelope) => send(mailboxOf(proxy), { ...envelope, pid: 1 }))
+    for (const sender of senders) for (const msg of [1, 2]) sender.outbox.next({ pid: 2, msg })
     await until(() => ids.length === 4)
-    expect(ids).toEqual([1_000, 1_001, 1_000, 1_001])
-    expect(warnings).toEqual([expect.stringContaining('forward { pid, msg: envelope.msg }')])
-  },
-)
+    expect([ids, warnings]).toEqual([[1_000, 1_001, 1_002, 1_003], []])
+  })
+
+  it.each<[string, (node: ClusterNode) => Mailbox, number]>([
+    ['a node', (node) => node, 1_000],
+    ['another mailbox', wrapped, 2 ** 52],
+  ])('withSelf of %s gives all copies of a broadcast one id', async (_, mailboxOf, firstId) => {
+    const [proxy, peer] = await openNodes(2)
+    const all = withSelf(mailboxOf(proxy))
+    peer.outbox.next({ pid: 1, msg: '', msgId: 7 })
+    const received = await first(proxy.inbox)
+    const ids = [all, peer].map(({ inbox }) =>
+      first(inbox.pipe(map(({ msgId }) => msgId), bufferCount(3))),
+    )
+    send(all, { ...received, pid: BROADCAST })
+    send(all, { ...received, pid: BROADCAST })
+    send(all, { pid: BROADCAST, msg: '', msgId: 7 })
+    const expected = [firstId, firstId + 1, 7]
+    expect(await Promise.all(ids)).toEqual([expected, expected])
+  })
+})
 
 it('an echo to two senders causes no warning', async () => {
   const [echo, ...senders] = await openNodes(3)

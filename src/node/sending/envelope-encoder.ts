@@ -1,11 +1,11 @@
 /** Encodes outgoing envelopes into entries, or reports why they are invalid. */
 import {
-  type Envelope,
   type Incarnation,
   type MsgId,
   type OutgoingEnvelope,
   type ReplyError,
   toReplyError,
+  isForwarded,
   isMsgId,
 } from '../../common/model/envelope.ts'
 import { describeValue } from '../../common/base/describe-value.ts'
@@ -45,8 +45,6 @@ export interface EncodedEnvelope {
   readonly binaries: SeparateBinaries | undefined
   readonly ttlMs: number
   readonly toIncarnation: Incarnation | undefined
-  /** The original sender, if this is a received envelope that is forwarded with its `msgId`. */
-  readonly origin: Incarnation | undefined
 }
 
 /** An envelope that cannot be sent. */
@@ -164,12 +162,11 @@ export class EnvelopeEncoder {
       const detail = `the message is ${size} bytes, but maxMessageBytes is ${maxMessageBytes}`
       return { pid, reason: 'too-large', detail }
     }
-    const origin = msgId === undefined ? undefined : (value as Partial<Envelope>).incarnation
     // Assign the id last, because a getter in the message may have sent another envelope meanwhile.
-    const assignedId = msgId ?? this.#nextMsgId++
+    const assignedId = msgId === undefined || isForwarded(value) ? this.#nextMsgId++ : msgId
     writeEntryHeader(memory, start, end, { msgId: assignedId, re, headers: texts, isError })
     const binaries = transfer === undefined ? undefined : this.#complete(transfer)
-    return { pid, msgId: assignedId, entry: encoded, binaries, ttlMs, toIncarnation, origin }
+    return { pid, msgId: assignedId, entry: encoded, binaries, ttlMs, toIncarnation }
   }
 
   #complete(transfer: Transfer): SeparateBinaries | undefined {

@@ -4,7 +4,7 @@
  */
 import { Observable, Subject, asapScheduler, shareReplay } from 'rxjs'
 import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../common/model/envelope.ts'
-import { type Receipt, optionalFields } from '../../common/model/envelope.ts'
+import { type Receipt, isForwarded, optionalFields } from '../../common/model/envelope.ts'
 import type { Loopback } from '../../common/ports/loopback.ts'
 import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
 
@@ -33,13 +33,13 @@ export class PlainLoopback implements Loopback {
 
   deliver(outgoing: OutgoingEnvelope): Receipts | undefined {
     const pid = this.#pid
-    const { msgId = this.#nextMsgId++, msg } = outgoing
+    const msgId = (isForwarded(outgoing) ? undefined : outgoing.msgId) ?? this.#nextMsgId++
     const envelope = cloneOf({
       pid,
       incarnation: INCARNATION,
       msgId,
       ...optionalFields(outgoing),
-      msg,
+      msg: outgoing.msg,
     })
     if (envelope === undefined) return undefined
     const receipts = new Observable<Receipt>((subscriber) =>
