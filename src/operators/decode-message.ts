@@ -4,6 +4,7 @@ import { type Sink, emitTo } from '../common/handlers/sink.ts'
 import { decodeWith } from '../common/handlers/decode-with.ts'
 import { A_SINK, checkOptions } from '../common/model/check-arguments.ts'
 import type { Envelope } from '../common/model/envelope.ts'
+import { withMessage } from '../common/ports/own-marks.ts'
 import type { AnySchema, OutputOf } from '../common/ports/schema.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
@@ -77,7 +78,7 @@ export function decodeMessage<S extends AnySchema>(
       error === undefined
         ? decode(envelope.msg)
         : { issues: [`error: the reply is an error (${error.code}: ${error.message})`] }
-    if ('value' in decoded) return { ...envelope, msg: decoded.value }
+    if ('value' in decoded) return withMessage(envelope, decoded.value)
     emitTo(rejected, { envelope, issues: decoded.issues })
     return undefined
   }

@@ -3,7 +3,7 @@ import { type Observable, type OperatorFunction, defer, tap } from 'rxjs'
 import { A_BOOLEAN, checkArgument, checkOptions } from '../common/model/check-arguments.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import type { Peers } from '../common/model/peer.ts'
-import { includesSelf } from './internal/own-peer.ts'
+import { mapOwners, ownEnvelopes, ownPeers } from '../common/ports/own-marks.ts'
 import { EMITTED_PEERS, VOTERS } from './internal/voters.ts'
 import { type Quorum, quorum } from './quorum.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -49,7 +49,9 @@ export interface MajorityOptions {
  * itself, so pass the voters' pids there.
  *
  * If you pass the peers of a `withSelf` mailbox, this node votes like any other. It is counted only
- * after its own answer has arrived, and that answer is included in `answers`.
+ * after its own answer has arrived, and that answer is included in `answers`. The same holds for a
+ * map with this node's entry that you also give to `node.peers`. With any other such map, the node
+ * counts as one answer, whether or not its own answer arrives through `withSelf`.
  *
  * If you pass pids, it waits for answers from more than half of them. This node counts only if it is
  * among them and answers itself. A protocol whose members change passes its own list, because
@@ -74,15 +76,29 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
     defer(() => {
       if (!('subscribe' in peers))
         return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers: [...peers] }))
-      let hasSelf = false
+      let latest: Peers = new Map()
+      let members: Peers = latest
+      let ownPid: Pid | undefined
       const voters = peers.pipe(
         tap((current) => {
           checkArgument('majority', 'a value of peers', current, EMITTED_PEERS)
-          hasSelf = includesSelf(current)
+          latest = current
+          // Copy the map, because the application may change it while answers are collected.
+          members = new Map(current)
         }),
       )
-      const needed = (count: number): number => Math.floor((count + (hasSelf ? 2 : 1)) / 2)
-      return source.pipe(quorum(needed, { ...options, peers: voters }))
+      // Look for this node at each answer, because `node.peers` may get the map after this operator.
+      const needed = (count: number): number => {
+        const self = ownPid ?? mapOwners.get(latest)
+        const hasSelf = [...members].some(([pid, peer]) => pid === self || ownPeers.has(peer))
+        return Math.floor((count + (hasSelf ? 2 : 1)) / 2)
+      }
+      return source.pipe(
+        tap((answer) => {
+          if (ownEnvelopes.has(answer)) ownPid = answer.pid
+        }),
+        quorum(needed, { ...options, peers: voters }),
+      )
     }),
   )
 }

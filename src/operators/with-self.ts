@@ -2,13 +2,13 @@
 import { EMPTY, Observable, catchError, concat, defer, map, merge, throwError } from 'rxjs'
 import { checkArgument } from '../common/model/check-arguments.ts'
 import type { Envelope, MsgId, OutgoingEnvelope } from '../common/model/envelope.ts'
-import type { Link } from '../common/model/peer.ts'
+import type { Link, Peer } from '../common/model/peer.ts'
 import { BROADCAST, type Pid } from '../common/model/pid.ts'
 import type { Loopback } from '../common/ports/loopback.ts'
 import { keepNode, servicesOf } from '../common/ports/node-services.ts'
 import type { Channel, Mailbox, Receipts } from '../common/ports/mailbox.ts'
 import { A_MAILBOX } from '../common/handlers/mailbox-rules.ts'
-import { ownPeer } from './internal/own-peer.ts'
+import { ownPeers } from '../common/ports/own-marks.ts'
 import { PlainLoopback } from './internal/plain-loopback.ts'
 import { rawMailboxOf, setRawMailbox } from '../common/handlers/raw-mailbox.ts'
 import { awaitableReceipts } from '../common/runtime/awaited-calls.ts'
@@ -73,11 +73,13 @@ function includeSelf(mailbox: Mailbox): Mailbox {
   const { pid, outbox, closed } = mailbox
   const { name } = mailbox as Partial<Channel>
   const loopback = servicesOf(outbox)?.loopbackOf(outbox) ?? new PlainLoopback(mailbox)
+  const self: Peer = Object.freeze({ pid, endpoint: 'inproc://self' })
+  ownPeers.add(self)
   return {
     ...(name === undefined ? {} : { name }),
     pid,
     closed,
-    peers: withEntry(mailbox.peers, pid, ownPeer(pid)),
+    peers: withEntry(mailbox.peers, pid, self),
     links: withEntry(mailbox.links, pid, UP),
     outbox: {
       next: (envelope) => send(mailbox, loopback, envelope),

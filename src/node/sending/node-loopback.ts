@@ -10,6 +10,7 @@ import type { BurstMemory } from '../../common/ports/facilities/burst-memory.ts'
 import { type Environment, runTask } from '../../common/ports/environment.ts'
 import type { LocalEnvelope, Loopback } from '../../common/ports/loopback.ts'
 import type { Receipts } from '../../common/ports/mailbox.ts'
+import { ownEnvelopes } from '../../common/ports/own-marks.ts'
 import type { Entry } from '../protocol/session/entries.ts'
 import { sizeOf, wholeBody } from '../protocol/wire/entry.ts'
 import type { Inbox } from '../receiving/inbox.ts'
@@ -91,6 +92,7 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
     const { pid, msg } = copy
     const { msgId } = encoded
     const envelope: Envelope = { pid, incarnation, msgId, ...optionalFields(copy), msg }
+    ownEnvelopes.add(envelope)
     bursts.bytes += burstBytes
     this.#count++
     this.#bytes += bytes

@@ -7,6 +7,7 @@ import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../commo
 import { type Receipt, isForwarded, optionalFields } from '../../common/model/envelope.ts'
 import type { Loopback } from '../../common/ports/loopback.ts'
 import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
+import { ownEnvelopes } from '../../common/ports/own-marks.ts'
 
 const INCARNATION = '1'.padStart(16, '0') as Incarnation
 /**
@@ -42,6 +43,7 @@ export class PlainLoopback implements Loopback {
       msg: outgoing.msg,
     })
     if (envelope === undefined) return undefined
+    ownEnvelopes.add(envelope)
     const receipts = new Observable<Receipt>((subscriber) =>
       asapScheduler.schedule(() => {
         subscriber.next({ pid, msgId })
