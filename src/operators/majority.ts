@@ -75,7 +75,7 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
   return markedOperator('majority', (source) =>
     defer(() => {
       if (!('subscribe' in peers))
-        return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers: [...peers] }))
+        return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers }))
       let latest: Peers = new Map()
       let members: Peers = latest
       let ownPid: Pid | undefined
