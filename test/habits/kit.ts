@@ -34,7 +34,7 @@ export function collectWarnings(): string[] {
   return warnings
 }
 
-const alone = (node: ClusterNode) => ({
+export const alone = (node: ClusterNode) => ({
   members: [node.pid],
   electionTimeoutMs: 50,
   storage: fileStorage(tempFolder()),

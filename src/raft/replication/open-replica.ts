@@ -41,22 +41,35 @@ export function openReplica<State, Command = unknown, Result = unknown>(
   options: ReplicaOptions<State, Command, Result>,
 ): Replica<State, Command, Result> {
   checkArgument('openReplica', 'mailbox', mailbox, A_MAILBOX)
-  mailbox = mailboxOfGroup(mailbox)
+  return openReplicaFor('openReplica', mailboxOfGroup(mailbox), options)
+}
+
+/**
+ * Checks the options, and opens the replica.
+ *
+ * @param call the function that the application has called, for error messages
+ * @internal
+ */
+export function openReplicaFor<State, Command, Result>(
+  call: string,
+  mailbox: GroupMailbox,
+  options: ReplicaOptions<State, Command, Result>,
+): Replica<State, Command, Result> {
   if (servicesOf(mailbox)?.hasChosenPid) {
     const problem =
       `joinCluster chose pid ${mailbox.pid} automatically, so a later process may get the ` +
       'same pid'
     const advice =
       'pass a pid to joinCluster to make the node a permanent member, or use connectStore'
-    throw invalidArgument('openReplica', [`mailbox: ${problem}: ${advice}`])
+    throw invalidArgument(call, [`mailbox: ${problem}: ${advice}`])
   }
-  checkReplicaOptions(options, mailbox.pid)
+  checkReplicaOptions(call, options, mailbox.pid)
   const { group } = options
   // Refuse a second replica of the group, because both would answer as the same member.
   if (replicasOfNode(mailbox).byGroup.get(group)?.isLive) {
     const advice = 'use that replica, or close it first'
     const issue = `group: this node already has a replica of "${group}": ${advice}`
-    throw invalidArgument('openReplica', [issue])
+    throw invalidArgument(call, [issue])
   }
   return new OpenReplica(mailbox, options)
 }

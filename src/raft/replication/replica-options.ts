@@ -50,26 +50,30 @@ const OPTIONS = {
 }
 
 /** Throws `INVALID_ARGUMENT` unless the node `pid` can open a replica with these options. */
-export function checkReplicaOptions<S, C, R>(options: ReplicaOptions<S, C, R>, pid: Pid): void {
-  checkOptions('openReplica', options, OPTIONS)
+export function checkReplicaOptions<S, C, R>(
+  call: string,
+  options: ReplicaOptions<S, C, R>,
+  pid: Pid,
+): void {
+  checkOptions(call, options, OPTIONS)
   const { heartbeatMs = 0, electionTimeoutMs = RAFT_TUNING.electionTimeoutMs } = options
   if (heartbeatMs >= electionTimeoutMs) {
     const issue = `heartbeatMs: expected less than electionTimeoutMs (${electionTimeoutMs})`
-    throw invalidArgument('openReplica', [`${issue}, got ${heartbeatMs}`])
+    throw invalidArgument(call, [`${issue}, got ${heartbeatMs}`])
   }
   const { save, load } = options.machine
   if (typeof save !== typeof load) {
-    throw invalidArgument('openReplica', ['machine: expected both save and load, or neither'])
+    throw invalidArgument(call, ['machine: expected both save and load, or neither'])
   }
   if (options.machine.migrate !== undefined && declaredVersion(options.machine) !== undefined) {
-    checkArgument('openReplica', 'machine.migrate', options.machine.migrate, A_FUNCTION)
+    checkArgument(call, 'machine.migrate', options.machine.migrate, A_FUNCTION)
   }
   // Reject lone surrogates, because encoding would change the name that the other replicas see.
   if (/\p{Surrogate}/u.test(options.group)) {
-    throw invalidArgument('openReplica', ['group: expected well-formed Unicode'])
+    throw invalidArgument(call, ['group: expected well-formed Unicode'])
   }
   const problem = problemOfMembers(options.members, pid)
-  if (problem !== undefined) throw invalidArgument('openReplica', [`members: ${problem}`])
+  if (problem !== undefined) throw invalidArgument(call, [`members: ${problem}`])
 }
 
 function problemOfMembers(members: readonly unknown[], pid: Pid): string | undefined {

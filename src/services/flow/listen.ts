@@ -1,6 +1,11 @@
 /** The creation function `listen`. */
 import { type Observable, of } from 'rxjs'
-import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-arguments.ts'
+import {
+  A_SINK,
+  type OptionRules,
+  checkArgument,
+  checkOptions,
+} from '../../common/model/check-arguments.ts'
 import type { RejectedMessage } from '../../operators/decode-message.ts'
 import { traceHandler } from '../../common/handlers/trace-calls.ts'
 import { type Sink, emitOrFail } from '../../common/handlers/sink.ts'
@@ -35,7 +40,11 @@ export interface ListenOptions {
   readonly rejected?: Sink<RejectedMessage> | undefined
 }
 
-const LISTEN = { optional: { ready: A_SINK, missed: A_SINK, rejected: A_SINK } }
+const FOR_QUEUE = ': to reach one of several workers, offer a request, and send it to oneOf()'
+const LISTEN: OptionRules = {
+  optional: { ready: A_SINK, missed: A_SINK, rejected: A_SINK },
+  advice: (key) => (key === 'queue' ? FOR_QUEUE : ''),
+}
 
 /**
  * Emits a topic's messages whose subjects match a pattern. If the topic has `retain`, the retained
