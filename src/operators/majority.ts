@@ -77,20 +77,21 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
       if (!('subscribe' in peers))
         return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers }))
       let latest: Peers = new Map()
-      let members: Peers = latest
+      let pids = new Set<Pid | undefined>()
+      let hasOwnPeer = false
       let ownPid: Pid | undefined
       const voters = peers.pipe(
         tap((current) => {
           checkArgument('majority', 'a value of peers', current, EMITTED_PEERS)
           latest = current
-          // Copy the map, because the application may change it while answers are collected.
-          members = new Map(current)
+          // Copy the pids, because the application may change the map while answers are collected.
+          pids = new Set(current.keys())
+          hasOwnPeer = [...current.values()].some((peer) => ownPeers.has(peer))
         }),
       )
       // Look for this node at each answer, because `node.peers` may get the map after this operator.
       const needed = (count: number): number => {
-        const self = ownPid ?? mapOwners.get(latest)
-        const hasSelf = [...members].some(([pid, peer]) => pid === self || ownPeers.has(peer))
+        const hasSelf = hasOwnPeer || pids.has(ownPid ?? mapOwners.get(latest))
         return Math.floor((count + (hasSelf ? 2 : 1)) / 2)
       }
       return source.pipe(

@@ -2,6 +2,7 @@
 import { Observable, type Observer, type Subscriber, type TeardownLogic } from 'rxjs'
 import type { CallMeter } from '../flow/call-meters.ts'
 import { ClusterError, withService } from '../../common/model/cluster-error.ts'
+import { withMessage } from '../../common/ports/own-marks.ts'
 import type { Envelope } from '../../common/model/envelope.ts'
 import type { RequestDefinition } from './request-definition.ts'
 
@@ -92,7 +93,7 @@ class ReplyReader implements Observer<Envelope> {
 function decodeReply({ name, decodeReply: decode }: RequestDefinition, reply: Envelope): Envelope {
   const decoded = decode(reply.msg)
   if ('value' in decoded)
-    return decoded.value === reply.msg ? reply : { ...reply, msg: decoded.value }
+    return decoded.value === reply.msg ? reply : withMessage(reply, decoded.value)
   const { issues } = decoded
   const what = `the reply to "${name}" from peer ${reply.pid}`
   const message = `${what} does not match its schema: ${issues[0]}`
