@@ -58,7 +58,7 @@ it('a second handler of one name fails only if both take the requests of one mai
   for (const mailbox of [node, node.channel('side')]) rx.handle(mailbox, Ask, () => 1).subscribe()
   expect(warnings).toEqual([])
   for (const mailbox of [rx.withSelf(node), node])
-    await expect(first(rx.handle(mailbox, Ask, () => 2))).rejects.toThrow('"ask" already has a handler')
+    await expect(first(rx.handle(mailbox, Ask, () => 2))).rejects.toThrow('"ask" is already served')
   expect((await rx.request(node, 1, Ask, 0)).msg).toBe(1)
 })
 

@@ -180,7 +180,7 @@ describe('dead letters', () => {
     const envelope: Envelope = { pid: 9, incarnation, msgId: 7, re: 1, headers: { a: 'b' }, msg: 1 }
     one.outbox.next({ ...envelope, pid: 2 })
     world.run(100)
-    expect(received).toMatchObject([{ pid: 1, msgId: 7, re: 1, headers: { a: 'b' }, msg: 1 }])
+    expect(received).toMatchObject([{ pid: 1, msgId: 1_000, re: 1, headers: { a: 'b' }, msg: 1 }])
     checkCounters(one)
   })
 

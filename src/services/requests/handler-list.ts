@@ -14,7 +14,7 @@ export function listHandler({ inbox }: Pick<Mailbox, 'inbox'>, name: string): Su
   const names = HANDLED.get(inbox) ?? new Set()
   if (names.has(name)) {
     throw invalidArgument('handle', [
-      `the request "${name}" already has a handler on this mailbox: subscribe only once, and if a ` +
+      `the request "${name}" is already served on this mailbox: subscribe only once, and if a ` +
         'dev server has reloaded this module, close the former node and open a new one',
     ])
   }
