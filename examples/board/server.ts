@@ -3,15 +3,7 @@ import { readFileSync } from 'node:fs'
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { joinCluster, publishOne, retainedMap } from 'rx-cluster'
-import {
-  type Observable,
-  ReplaySubject,
-  firstValueFrom,
-  fromEvent,
-  merge,
-  startWith,
-  takeUntil,
-} from 'rxjs'
+import { type Observable, ReplaySubject, fromEvent, merge, startWith, takeUntil } from 'rxjs'
 import { Chat, Line, Prices, Visit, priceFeed, visitsOf } from './room.ts'
 
 const page = readFileSync(new URL('page.html', import.meta.url))
@@ -26,7 +18,7 @@ node.deadLetters.subscribe(({ reason }) => {
 
 const histories = [retainedMap(node, Chat), retainedMap(node, Prices)]
 merge(...histories).subscribe()
-await Promise.all(histories.map((history) => firstValueFrom(history.whenComplete())))
+await Promise.all(histories.map((history) => history.whenComplete()))
 priceFeed(node).subscribe()
 
 const UNREAD_BYTES_MAX = 256 * 1024

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ClusterNode, createNode } from 'rx-cluster'
 import { type Replica, type StateMachine, fileStorage, openReplica } from 'rx-cluster/raft'
-import { firstValueFrom, lastValueFrom, mergeMap, range } from 'rxjs'
+import { lastValueFrom, mergeMap, range } from 'rxjs'
 import { localConfig } from '../local-config.ts'
 
 type Counter = Replica<{ count: number }, number, number>
@@ -42,12 +42,12 @@ await lastValueFrom(additions)
 // One change adds node 4 and removes node 1.
 const fourth = await start(4, [1, 2, 3, 4])
 const add = config.peers.filter(({ pid }) => pid === 4)
-const { voters } = await firstValueFrom(second.change({ add, remove: [1] }))
+const { voters } = await second.change({ add, remove: [1] })
 console.log(`members: ${voters.join(', ')}`)
 await first.close()
 
-await firstValueFrom(fourth.propose(1))
-const count = await firstValueFrom(fourth.read((state) => state.count))
+await fourth.propose(1)
+const count = await fourth.read((state) => state.count)
 console.log(`node 4 has counted to ${count}`)
 
 await Promise.all(nodes.map((node) => node.close()))

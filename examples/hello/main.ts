@@ -1,7 +1,7 @@
 /** Hello: three processes send each other a message. */
 import { fork } from 'node:child_process'
 import { broadcast, createNode } from 'rx-cluster'
-import { firstValueFrom, lastValueFrom, of, take, tap } from 'rxjs'
+import { lastValueFrom, of, take, tap } from 'rxjs'
 import { localConfig } from '../local-config.ts'
 
 /** The first process has no node. It starts this file once per node, with the same config. */
@@ -21,7 +21,7 @@ async function runNode(pid: number, configJson: string): Promise<void> {
     tap((envelope) => console.log(`node ${pid} received from ${envelope.pid}: ${envelope.msg}`)),
   )
   const received = lastValueFrom(messages)
-  await firstValueFrom(node.ready({ timeoutMs: 10_000 }))
+  await node.ready({ timeoutMs: 10_000 })
   of(`hello from process ${process.pid}`).pipe(broadcast()).subscribe(node.outbox)
   await received
 

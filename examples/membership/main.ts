@@ -28,7 +28,7 @@ node.deadLetters.subscribe(({ envelope, reason }) => console.log(envelope.msg, '
 const first = await startPeer(firstEndpoint)
 node.addPeer({ pid: 2, endpoint: firstEndpoint })
 await untilState('up')
-await firstValueFrom(first.deliver({ pid: 1, msg: 'hello' }))
+await first.deliver({ pid: 1, msg: 'hello' })
 
 // Move it: the queued envelopes go to the new address.
 await first.close()

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createNode } from 'rx-cluster'
 import { type StateMachine, fileStorage, openReplica } from 'rx-cluster/raft'
-import { firstValueFrom, forkJoin } from 'rxjs'
 import { localConfig } from '../local-config.ts'
 
 type Order = { readonly seat: string; readonly buyer: string }
@@ -30,15 +29,14 @@ const [north, south] = offices
 if (north === undefined || south === undefined) throw new Error('two offices sell seats')
 
 // Both offices sell the same seat at the same time.
-const orders = forkJoin({
-  ada: north.propose({ seat: '7A', buyer: 'Ada' }),
-  grace: south.propose({ seat: '7A', buyer: 'Grace' }),
-})
-const { ada, grace } = await firstValueFrom(orders)
+const [ada, grace] = await Promise.all([
+  north.propose({ seat: '7A', buyer: 'Ada' }),
+  south.propose({ seat: '7A', buyer: 'Grace' }),
+])
 console.log('exactly one buyer has it:', ada.result !== grace.result)
 
 const winner = ada.result ? 'Ada' : 'Grace'
-const owner = await firstValueFrom(south.read((sold) => sold.get('7A')))
+const owner = await south.read((sold) => sold.get('7A'))
 console.log('both offices know who:', owner === winner)
 
 await Promise.all(nodes.map((node) => node.close()))

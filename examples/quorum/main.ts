@@ -10,7 +10,7 @@ const others = await Promise.all([2, 3, 4].map((pid) => createNode(config, pid))
 for (const node of others) {
   node.inbox.pipe(replyWith(node, () => ['ok'])).subscribe()
 }
-await firstValueFrom(one.ready(3))
+await one.ready(3)
 
 /** The caller chooses the msgId of the broadcast, so that it can match the replies of all peers. */
 function store(value: string, msgId: number): Promise<string> {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createNode } from 'rx-cluster'
 import { type StateMachine, fileStorage, openReplica } from 'rx-cluster/raft'
-import { firstValueFrom, lastValueFrom, mergeMap, range } from 'rxjs'
+import { lastValueFrom, mergeMap, range } from 'rxjs'
 import { localConfig } from '../local-config.ts'
 
 const machine: StateMachine<{ count: number }, number, number> = {
@@ -25,7 +25,7 @@ async function runNode(pid: number, configJson: string, folder: string): Promise
 
   const additions = range(100).pipe(mergeMap(() => counter.propose(1), 10))
   await lastValueFrom(additions)
-  const count = await firstValueFrom(counter.read((state) => state.count))
+  const count = await counter.read((state) => state.count)
   process.send?.(count)
 }
 

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { type ClusterNode, defineRequest, defineStream } from 'rx-cluster'
 import { handle, iterate, oneOf, request, serve } from 'rx-cluster'
-import { type Subscription, firstValueFrom } from 'rxjs'
+import type { Subscription } from 'rxjs'
 import { z } from 'zod'
 
 const Upload = defineRequest({ name: 'upload', request: z.string(), reply: z.number() })
@@ -40,9 +40,7 @@ export function uploaderOf(node: ClusterNode): (source: Chunks) => Promise<numbe
     const token = randomUUID()
     sources.set(token, source)
     try {
-      const { msg } = await firstValueFrom(
-        request(node, oneOf(), Upload, token, { timeoutMs: 600_000 }),
-      )
+      const { msg } = await request(node, oneOf(), Upload, token, { timeoutMs: 600_000 })
       return msg
     } finally {
       sources.delete(token)

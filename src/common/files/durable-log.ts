@@ -20,9 +20,9 @@ const COMPACTION_BYTES_MIN = 65_536
  * A list of entries that survives restarts. Indexes start at 1, and an entry keeps its index.
  *
  * Each change takes effect immediately, and starts a write. Its result emits the new `lastIndex` and
- * completes once the change is durable. Results emit in the order of the calls. `await` waits
- * for the same moment, and throws if the write fails. A change throws `CLOSED` if the subscription to
- * `durableLog` has ended.
+ * completes once the change is durable. Results emit in the order of the calls. `await` gives
+ * that index at the same moment, and throws if the write fails. A change throws `CLOSED` if the
+ * subscription to `durableLog` has ended.
  */
 export interface DurableLog<T> {
   /** The index of the first entry: 1, until `dropBefore` is called. */

@@ -18,7 +18,7 @@ export interface DurableState<T> {
   /**
    * Replaces `value` immediately, and starts writing it to disk. The result emits the value and
    * completes once that value or a later one is durable. Results emit in the order of the calls.
-   * `await` waits for the same moment, and throws if the write fails.
+   * `await` gives the value at the same moment, and throws if the write fails.
    *
    * Saving a value that is already on the disk writes nothing, but waits for earlier writes. Use
    * this before sending an answer that depends on `value` but does not change it. `initial` is not
