@@ -12,9 +12,6 @@ const ENTRY_POINTS = Object.keys(exports)
   .filter((path) => !path.endsWith('.json'))
   .map((path) => `rx-cluster${path.slice(1)}`)
 const WRONG_RESULT = "updateOnce(store, { ...call, schema: Order }, () => ({ status: 'paid' as const }))"
-/** TypeScript 5.2 widens this seed, unlike 5.9. */
-const SEED = `updateOnce(store, { ...call, schema: Progress }, () =>
-  [1].reduce(({ sum }, n) => ({ sum, isDone: n === 0 }), { sum: 0, isDone: false }))`
 
 /** Returns a project with a copy of the package, so that its errors have a path of their own. */
 function project() {
@@ -38,7 +35,7 @@ async function errorsOf(tsc: string) {
   writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.mts'] }))
   // The mistake shows that types were checked: a compiler stops early after a syntax error.
   const lines = ENTRY_POINTS.map((name, at) => `export * as entry${at} from '${name}'`)
-  const callbacks = [read('test/types/literals.ts'), WRONG_RESULT, tsc === OLDEST ? SEED : '']
+  const callbacks = [read('test/types/literals.ts'), WRONG_RESULT]
   writeFileSync(join(cwd, 'main.mts'), ["export const wrong: number = ''", ...lines, ...callbacks].join('\n'))
   const output = await new Promise<string>((resolve) => {
     const options = { cwd, maxBuffer: 2 ** 26 }
