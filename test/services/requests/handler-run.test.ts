@@ -1,9 +1,9 @@
 /** The slots of `handle` for requests by pid, and how a close waits for them. */
 import * as t from 'io-ts'
-import { EMPTY, NEVER, type Observable, concat, of, Subject, map, takeUntil, timer } from 'rxjs'
+import { EMPTY, NEVER, type Observable, concat, interval, mergeMap, repeat, retry, of, take, Subject, map, takeUntil, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
-import { simulateAsync } from '../../../src/testing.ts'
+import { simulate, simulateAsync } from '../../../src/testing.ts'
 import { allowWarnings } from '../../warnings.ts'
 import { AnyWork, type On, Work, cluster } from '../flow/cluster.ts'
 import { warningsOf } from '../flow/warnings-of.ts'
@@ -141,6 +141,40 @@ describe('a close', () => {
       { peers: 2 },
     ))
 
+  it('sends its refusals while it waits for a slow peer, so that a retry reaches the next process', () =>
+    cluster((on, world) => {
+      const close = provide(on)
+      world.pause(3)
+      world.as(2, (node) => (node.deadLetters.subscribe(), node.outbox.next({ pid: 3, msg: 'late' })))
+      close()
+      const call = on(1, (node) => rx.request(node, 2, Work, 1, { retry: 20 }), 6_000)
+      world.crash(2)
+      world.restart(2)
+      provide(on)
+      world.run(30_000)
+      expect(call.values).toMatchObject([{ msg: 1 }])
+    }))
+
+  it('is not held up by callers that ask again at each refusal', () =>
+    cluster((on, world) => {
+      const close = provide(on)
+      world.as(2, (node) => node.deadLetters.subscribe())
+      for (const pid of [1, 3]) on(pid, (node) => rx.request(node, 2, Work, 5).pipe(repeat(), retry({ delay: 1 }), takeUntil(timer(400))), 7)
+      const closed = close()
+      world.run(200)
+      expect(closed.end).toBe('complete')
+    }))
+
+  it('waits for all of its time with until, and does not say that it has stopped', () =>
+    cluster((on, world) => {
+      const close = provide(on, { until: world.node(2).closing })
+      const warnings = warningsOf(world.node(2))
+      const running = ask(on, 4_000)
+      close()
+      world.run(4_500)
+      expect([running.end, warnings]).toEqual(['complete', [expect.stringContaining('will wait up to 5 s')]])
+    }))
+
   it('does not wait for a request that has replied, and goes on', () =>
     cluster(
       (on, world) => {
@@ -198,6 +232,44 @@ it.each([
     { peers: 2 },
   ),
 )
+
+it('a handler that has failed can be started again by its observer', () =>
+  cluster((on, world) => {
+    const until = new Subject<void>()
+    const again = (node: rx.ClusterNode) => void rx.handle(node, Work, () => 2).subscribe()
+    world.as(2, (node) => rx.handle(node, Work, () => 1, { until }).subscribe({ error: () => again(node) }))
+    world.as(2, () => until.error(new Error('no')))
+    expect(ask(on).values).toMatchObject([{ msg: 2 }])
+    expect(on(2, (node) => rx.handle(node, Work, () => 3)).end).toBe('INVALID_ARGUMENT')
+  }))
+
+it('a call that world.as returns runs as that process, so a crash stops it', async () => {
+  const protocol = (node: rx.ClusterNode) => rx.handle(node, Work, () => NEVER)
+  await simulateAsync({ peers: 2, connected: true, protocol }, async (world) => {
+    const errors: unknown[] = []
+    const call = world.as(1, (node) => rx.request(node, 2, Work, 0, { timeoutMs: 1_000 }))
+    void call.catch((error: unknown) => errors.push(error))
+    await world.sleep(100)
+    world.crash(1)
+    await world.sleep(5_000)
+    expect(errors).toEqual([])
+  })
+})
+
+it('the simulator accounts for requests that are resent around a crash', () => {
+  const protocol = (node: rx.ClusterNode) => rx.handle(node, Work, () => timer(80), { concurrency: 3 })
+  let answered = 0
+  simulate({ peers: 2, seed: 4, connected: true, protocol }, (world) => {
+    const send = (node: rx.ClusterNode) => rx.request(node, 2, Work, 0, { retry: 30, idempotent: true })
+    world.as(1, (node) => interval(20).pipe(take(100), mergeMap(() => send(node))).subscribe(() => answered++))
+    world.run(301)
+    world.crash(2)
+    world.run(600)
+    world.restart(2)
+    world.run(400_000)
+  })
+  expect(answered).toBe(100)
+})
 
 it('a request of void needs no value', () =>
   cluster((on) => {
