@@ -106,6 +106,7 @@ it('counts each loss of a peer as an outage, and an overflow only after a quiet 
   }
   const counts = [warns(0, 1, 'lost'), warns(0, 2, 'dropped'), warns(9_000, 1, 'dropped'), warns(9_000, 1, 'dropped')]
   expect([...counts, warns(1, 1, 'lost'), warns(11_000, 1, 'dropped')]).toEqual([1, 1, 0, 0, 1, 1])
+  expect([warns(0, 3, 'lost'), warns(100, 3, 'lost'), warns(11_000, 3, 'lost')]).toEqual([1, 0, 1])
 })
 
 it('warns of a message that JSON cannot hold, or that is too large', async () => {
