@@ -30,7 +30,9 @@ const VALUES = [undefined, null, NaN, -1, 5, '2', {}, [], [null], () => 1, Symbo
 /** Returns an error that is no ClusterError, if that comes of a call, a subscription or a promise. */
 async function otherError(call: () => unknown): Promise<unknown> {
   try {
-    const result = await call()
+    const returned = call()
+    // Subscribe to a call instead of awaiting it, because time does not pass in this world.
+    const result = rx.isObservable(returned) ? returned : await returned
     if (typeof result === 'function') result(rx.EMPTY)
     if (!rx.isObservable(result)) return undefined
     let failure: unknown

@@ -32,7 +32,9 @@ const Topic = rx.defineTopic({ name: 'topic', value: isAnything, retain: 1 })
 const targetOf = ({ to }) => ({ any: rx.oneOf(), key: rx.oneOf({ key: 'key' }) })[to] ?? to
 const signalOf = (step, scope) => (step.hasSignal && !scope.isCleanUp ? scope.signal : undefined)
 const repeatsOf = (step) =>
-  step.isIdempotent && typeof step.to === 'string' ? { idempotent: true } : {}
+  step.isIdempotent && (typeof step.to === 'string' || step.kind === 'request')
+    ? { idempotent: true }
+    : {}
 
 const CALLS = {
   request({ self, step, scope }, message) {

@@ -156,9 +156,8 @@ function* judgeCalls(history, plan) {
 
     const runs = scopes.filter((run) => run.call === call)
     const count = runs.length + processes.filter(({ inbox }) => inbox.includes(call.id)).length
-    const mayRepeat = step.isIdempotent || (step.retry && typeof step.to === 'number')
     const isRefused = ['NOT_DELIVERED', 'NOT_SERVED', 'OVERLOADED', 'LOCK_BUSY'].includes(error)
-    if (!mayRepeat && count > (isRefused ? 0 : 1))
+    if (!step.isIdempotent && count > (isRefused ? 0 : 1))
       yield ['runs-once', `${nameOf(step)} ran, ${error ?? 'twice'}`, endMs]
     // Nothing tells the handler of a request by pid that its caller has left.
     if (step.kind === 'request' && typeof step.to === 'number') continue

@@ -74,7 +74,8 @@ export const PLANTED = {
     }),
   'no-warning': ({ rx }) =>
     replace(rx, 'handle', (handle) => (node, definition, ...rest) => {
-      handle(node, definition, () => NEVER).subscribe()
+      // An offer on a channel warns, because `oneOf` ignores the channel.
+      handle(node.channel('planted'), { ...definition, name: `planted ${definition.name}` }, () => NEVER, { offer: true }).subscribe()
       return handle(node, definition, ...rest)
     }),
   'same-value': ({ rx }) =>
