@@ -50,8 +50,8 @@ export interface MajorityOptions {
  *
  * If you pass the peers of a `withSelf` mailbox, this node votes like any other. It is counted only
  * after its own answer has arrived, and that answer is included in `answers`. The same holds for a
- * map with this node's entry that you also give to `node.peers`. With any other such map, the node
- * recognizes its own answer only as `withSelf` emits it, so do not copy the answers.
+ * map with this node's entry that you also give to `node.peers`. With any other such map, pass
+ * the answers as `withSelf` emits them: if they are copied first, the node is counted twice.
  *
  * If you pass pids, it waits for answers from more than half of them. This node counts only if it is
  * among them and answers itself. A protocol whose members change passes its own list, because

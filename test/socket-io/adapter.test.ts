@@ -96,7 +96,7 @@ it('gives each gap to `missed` instead', async () => {
   expect(ownWarnings()).toEqual([])
 })
 
-it('counts each loss of a peer as an outage, and an overflow only after a quiet time', () => {
+it('warns once for each outage, and again if a loss follows an overflow', () => {
   let nowMs = 0
   const missed = gapWarnings(0, { monotonicMs: () => nowMs, warn: (text) => warnings.push(text) })
   const warns = (afterMs: number, pid: number, reason: Missed['reason']) => {

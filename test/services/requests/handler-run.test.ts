@@ -1,6 +1,6 @@
 /** The slots of `handle` for requests by pid, and how a close waits for them. */
 import * as t from 'io-ts'
-import { EMPTY, NEVER, type Observable, concat, interval, mergeMap, repeat, retry, of, take, Subject, map, takeUntil, timer } from 'rxjs'
+import { EMPTY, NEVER, type Observable, concat, delay, interval, mergeMap, repeat, retry, of, take, Subject, map, takeUntil, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import { simulate, simulateAsync } from '../../../src/testing.ts'
@@ -163,6 +163,30 @@ describe('a close', () => {
       const closed = close()
       world.run(200)
       expect(closed.end).toBe('complete')
+    }))
+
+  it('goes on waiting for its envelopes after its refusals have overtaken them', () =>
+    cluster((on, world) => {
+      const close = provide(on)
+      const paused = world.as(1, (node) => node.pause())
+      const received = on(1, (node) => node.inbox)
+      world.as(2, (node) => node.outbox.next({ pid: 1, msg: 'late' }))
+      const closed = close()
+      expect([ask(on).end, ask(on).end]).toEqual(['REMOTE_ERROR NOT_SERVED', 'REMOTE_ERROR NOT_SERVED'])
+      world.run(500)
+      expect(closed.end).toBe('open')
+      world.as(1, () => paused.unsubscribe())
+      world.run(100)
+      expect([closed.end, received.values]).toMatchObject(['complete', [{ msg: 'late' }]])
+    }))
+
+  it('goes on waiting if until emits after it has begun', () =>
+    cluster((on, world) => {
+      const close = provide(on, { until: world.node(2).closing.pipe(delay(100)) })
+      const running = ask(on, 500)
+      close()
+      world.run(600)
+      expect(running.end).toBe('complete')
     }))
 
   it('waits for all of its time with until, and does not say that it has stopped', () =>

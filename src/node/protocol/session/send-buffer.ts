@@ -72,6 +72,15 @@ export class SendBuffer<T> {
     return this.#slots[this.#slot(this.unacked + this.#gap + index)]
   }
 
+  /** Returns whether `matches` is true for all unacked and queued items. */
+  every(matches: (item: T) => boolean): boolean {
+    for (let index = 0; index < this.unacked + this.queueEnd; index++) {
+      const item = index < this.unacked ? this.at(index) : this.queuedAt(index - this.unacked)
+      if (item !== undefined && !matches(item)) return false
+    }
+    return true
+  }
+
   push(item: T): void {
     if (this.unacked + this.#gap + this.queueEnd === this.#slots.length) this.#grow()
     this.#slots[this.#slot(this.unacked + this.#gap + this.queueEnd)] = item
