@@ -199,6 +199,14 @@ describe('a close', () => {
       expect([running.end, warnings]).toEqual(['complete', [expect.stringContaining('will wait up to 5 s')]])
     }))
 
+  it("does not wait for the library's own requests", () =>
+    cluster((on) => {
+      const Own = { ...Work, name: 'rx-cluster/own' }
+      on(2, (node) => rx.handle(node, Own, () => NEVER))
+      on(1, (node) => rx.request(node, 2, Own, 0))
+      expect(on(2, (node) => (void node.close(), node.closed), 200).end).toBe('complete')
+    }))
+
   it('does not wait for a request that has replied, and goes on', () =>
     cluster(
       (on, world) => {
