@@ -1,10 +1,8 @@
 /** A callback in the wrong form causes one warning, and one in a right form causes none. */
-import * as t from 'io-ts'
 import { NEVER, type Observable, firstValueFrom as first, of, retry } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { z } from 'zod'
 import { tempFolder } from '../../harness/temp-folder.js'
-import { type AnySchema, type ClusterNode, durableState, onOneNode } from '../../src/index.ts'
+import { type ClusterNode, durableState, onOneNode } from '../../src/index.ts'
 import { fileStorage, openReplica, whileLeader } from '../../src/raft.ts'
 import { COUNTER, collectWarnings, nextTurn, openNodes, opened, replicaOn, storeOn } from './kit.ts'
 
@@ -184,67 +182,5 @@ describe.each<[string, (node: ClusterNode) => (job: Loose) => Observable<unknown
     }
     for (const jobOn of [() => async () => ({ done: true }), saving, () => () => of(NEVER)])
       expect(await warningsOfJob(jobOn)).toEqual([])
-  })
-})
-
-describe('an update', () => {
-  const cents = z.number().transform((euros) => euros * 100)
-  const counted = (value: { n: number }) => ({ ...value, n: value.n + 1 })
-
-  async function warningsOfUpdate(schema: AnySchema, stored: unknown, change: Loose) {
-    const [node] = await openNodes(1)
-    const warnings = collectWarnings()
-    const store = storeOn(node)
-    for (const key of ['a', 'b']) {
-      await first(store.put(`v/${key}`, stored))
-      await store.view('v/', { schema }).update(key, change)
-    }
-    return warnings
-  }
-
-  it.each<[string, AnySchema, unknown, Loose]>([
-    ['dropped value.added', z.object({ n: z.number() }), { n: 0, added: 1 }, counted],
-    [
-      'dropped value.added',
-      t.strict({ n: t.number }),
-      { n: 0, added: 1 },
-      (value) => (value.n++, value),
-    ],
-    ['dropped value.0.added', z.array(z.object({})), [{ added: 1 }], (list) => [...list, {}]],
-    ['changed value.price', z.object({ n: z.number(), price: cents }), { n: 0, price: 5 }, counted],
-  ])('warns once if its schema has %s', async (loss, schema, stored, change) => {
-    expect(await warningsOfUpdate(schema, stored, change)).toEqual([
-      expect.stringContaining(`"v/a" back after its schema has ${loss}`),
-    ])
-  })
-
-  it.each<[string, AnySchema, unknown, Loose]>([
-    [
-      'a default that only adds',
-      z.object({ n: z.number(), tags: z.array(z.string()).default([]) }),
-      { n: 0 },
-      counted,
-    ],
-    [
-      'a value that is encoded again',
-      z.object({ n: z.number(), price: cents }),
-      { n: 0, price: 5 },
-      ({ price }) => ({ n: 1, price: price / 100 }),
-    ],
-    [
-      'a codec that renames',
-      z.object({ a_b: z.number() }).transform(({ a_b }) => ({ aB: a_b })),
-      { a_b: 1 },
-      ({ aB }) => ({ a_b: aB + 1 }),
-    ],
-    [
-      'bytes as a Buffer',
-      z.instanceof(Uint8Array).transform((bytes) => Buffer.from(bytes)),
-      Uint8Array.of(1),
-      (bytes) => bytes,
-    ],
-    ['a field that the change removes', z.looseObject({}), { n: 0 }, () => ({})],
-  ])('does not warn of %s', { tags: 'slow' }, async (_, schema, stored, change) => {
-    expect(await warningsOfUpdate(schema, stored, change)).toEqual([])
   })
 })

@@ -104,7 +104,7 @@ export function phraseOf(
       return ['', `nodes ${detail.pids.join(' and ')} have different states`, next]
     }
     case 'store-full': {
-      const next = 'delete keys, or raise maxStoreBytes on every replica'
+      const next = 'delete keys, or give every replica a larger heap or maxStoreBytes'
       return ['store', `has reached ${detail.percent}% of its size limit`, next]
     }
     case 'lock-stuck': {

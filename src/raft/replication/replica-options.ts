@@ -17,7 +17,7 @@ import { BLOCK_FRAME, type MessageLimits, roomOf } from './members/message-budge
 import { RAFT_TUNING, type RaftTuning } from '../consensus/raft/tuning.ts'
 import { type Pid, textPidAdvice } from '../../common/model/pid.ts'
 import type { ReplicaOptions } from './replica.ts'
-import { TARGET_VERSIONS, declaredVersion } from './state/state-machine.ts'
+import { declaredVersion } from './state/state-machine.ts'
 
 /**
  * The default number of heartbeats per election timeout. There are few, because each costs an idle
@@ -104,7 +104,6 @@ export function tuningOf<S, C, R>(
     diskStallMs: options.diskStallMs ?? RAFT_TUNING.diskStallMs,
     leaseClockDrift: options.maxClockDrift,
     version: declaredVersion(options.machine) ?? 1,
-    targetVersion: TARGET_VERSIONS.get(options.machine),
     appendBytesMax: Math.min(RAFT_TUNING.appendBytesMax, half),
     appendBlocksMax: Math.min(RAFT_TUNING.appendBlocksMax, Math.floor(blocks)),
     inFlightBytesMax: Math.min(RAFT_TUNING.inFlightBytesMax, REQUESTS_IN_FLIGHT * half),

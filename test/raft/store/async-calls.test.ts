@@ -12,6 +12,7 @@ import {
 import { filter, firstValueFrom as first, takeUntil } from 'rxjs'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { allowWarnings } from '../../warnings.ts'
 import { tempFolder } from '../../../harness/temp-folder.js'
 
 const LONG = { ttlMs: 600_000 }
@@ -100,6 +101,8 @@ describe('an async job', () => {
 
 describe('update', () => {
   it('loses no concurrent change, and writes once per call', async () => {
+    // On a slow disk, the last of 40 updates waits long enough for this warning.
+    allowWarnings(/behind other updates of that key/)
     const add = (store: Store) =>
       store.view('n/', { schema: t.number }).update('a', async (n = 0) => n + 1)
     const updates = Array.from({ length: 40 }, (_, at) => add(at % 2 === 0 ? member : client))
@@ -182,6 +185,24 @@ it('options that would change a write are honoured or refused', async () => {
   }
   await client.withLock('a', (lock) => client.put('a', 1, { lease: lock }), LONG)
   await first(client.watchMap().pipe(filter(({ size }) => size === 0)))
+})
+
+it('a write takes a whole lock for its lease, and a whole entry in a condition', async () => {
+  await client.withLock(
+    'a',
+    async (lock) => {
+      await client.put('a', 1, lock as never)
+      const entry = (await client.get('a'))!
+      expect(entry.lease).toBe(lock.lease)
+      const condition = { ...entry, ifRevision: entry.revision }
+      expect(await client.transact({ if: [condition], then: [] })).toMatchObject({ isDone: true })
+      expect(await client.cas('a', condition, 2)).toMatchObject({ isDone: true })
+      expect(await client.cas('a', condition, 3)).toMatchObject({ isDone: false })
+      expect(() => client.put('a', 3, entry as never)).toThrow('unknown option')
+      expect(() => (client.delete as (...args: unknown[]) => unknown)('a', lock)).toThrow('unknown option')
+    },
+    LONG,
+  )
 })
 
 it('a store leaves early envelopes to the application', async () => {

@@ -1,6 +1,6 @@
-/** A store with a raised `maxLeaseMs`: its version, and the leases of keys that are rewritten. */
+/** A store's version, and the leases of keys that are rewritten. */
 import { type Observable, concatMap, mergeMap, range } from 'rxjs'
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { type Store, openStore, updateOnce } from '../../../src/raft.ts'
 import type { StoreReplica } from '../../../src/raft/store/server/store-machine.ts'
 import { simStorage } from '../../../src/testing.ts'
@@ -37,36 +37,21 @@ function leadAt(group: SimulatedGroup, pid: number): void {
   group.world.run(2_000)
 }
 
-describe('the version of a store', () => {
-  it.each([
-    [undefined, 3],
-    [600_000, 3],
-    [600_001, 4],
-  ])('with a maxLeaseMs of %s is %i', (maxLeaseMs, version) =>
-    withGroup({ store: { maxLeaseMs } }, (group) => {
-      group.world.run(2_000)
-      expect(versionsOf(group)).toEqual([version, version, version])
-    }),
-  )
+it.each([undefined, 600_000, WEEK_MS])('a store with a maxLeaseMs of %s has version 4', (maxLeaseMs) =>
+  withGroup({ store: { maxLeaseMs } }, (group) => {
+    group.world.run(2_000)
+    expect(versionsOf(group)).toEqual([4, 4, 4])
+  }),
+)
 
-  it('rises once a member with a raised limit leads, and stays when the limit is lowered', () =>
-    withGroup({}, (group) => {
-      leadAt(group, 1)
-      restart(group, 2, WEEK_MS)
-      group.world.run(2_000)
-      expect(versionsOf(group)).toEqual([3, 3, 3])
-      leadAt(group, 2)
-      expect(versionsOf(group)).toEqual([4, 4, 4])
-      group.call(5, (store) => store.put('session', 1, { ttlMs: WEEK_MS }))
-      restart(group, 2)
-      leadAt(group, 2)
-      expect(versionsOf(group)).toEqual([4, 4, 4])
-      expect(() => group.call(5, (store) => store.put('a', 1, { ttlMs: WEEK_MS }))).toThrow(
-        'maxLeaseMs',
-      )
-      expect(group.call(2, (store) => store.get('session'))?.value).toBe(1)
-    }))
-})
+it('a lower maxLeaseMs refuses new keys, and keeps the existing ones', () =>
+  withGroup({}, (group) => {
+    group.call(5, (store) => store.put('session', 1, { ttlMs: WEEK_MS }))
+    restart(group, 2, 600_000)
+    leadAt(group, 2)
+    expect(() => group.call(5, (store) => store.put('a', 1, { ttlMs: WEEK_MS }))).toThrow('maxLeaseMs')
+    expect(group.call(2, (store) => store.get('session'))?.value).toBe(1)
+  }))
 
 it(
   'eleven minutes after any kind of write, only the leases of keys and of lease() are left',

@@ -310,7 +310,7 @@ describe.each([
         outcomes(together(upTo(200).map((id) => (id % 10 === 0 ? [id, change, options] : [id]))))
         expect([stored(), watch.values.length]).toEqual([180, 5])
       },
-      { limits: { maxMessageBytes: 65_536 } },
+      { limits: { maxMessageBytes: 65_536 }, store: { maxLeaseMs: 600_000 } },
     ),
   )
 
@@ -341,7 +341,7 @@ describe.each([
         expect(outcomes(calls)).toEqual([1, 2, expect.stringMatching(message), 3, 4])
         expect(markers()).toEqual(['a', 'b', 'c', 'd'])
       },
-      { limits: { maxMessageBytes: 65_536 }, store: { maxStoreBytes: 20_000 } },
+      { limits: { maxMessageBytes: 65_536 }, store: { maxStoreBytes: 20_000, maxLeaseMs: 600_000 } },
     ),
   )
 
@@ -372,17 +372,6 @@ describe.each([
       expect(results).toEqual([{ counts: ['0', '1'] }, 'sold out', { counts: ['0', '1', '2'] }])
       expect(stored()).toEqual(results[2])
     }))
-
-  it('warns if its schema drops a field', () => {
-    const warnings = collectWarnings()
-    withShop(({ group, order }) => {
-      group.call(6, (store) => store.put('k', { count: 1, note: '' }))
-      group.first(order('a', (value) => value, { schema: z.object({ count: z.number() }) }))
-    })
-    expect(warnings).toEqual([
-      expect.stringMatching(/updateOnce is writing "k" .* dropped value.note/),
-    ])
-  })
 
   it('keeps the expiry of the key, and gives each marker its own', () =>
     withShop(({ group, world, together, outcomes, stored, markers }) => {

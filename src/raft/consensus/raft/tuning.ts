@@ -32,11 +32,6 @@ export interface RaftTuning {
   readonly upkeepBytesMax: number
   /** The highest version of the state machine that this replica supports. */
   readonly version: number
-  /**
-   * The highest version to which this replica raises the group, as its leader or founder. Default:
-   * `version`.
-   */
-  readonly targetVersion?: number | undefined
   /** Memory limit for the committed entries that are cached for followers. */
   readonly memoryBytesMax: number
   /** Whether a replica holds a pre-vote before it increments its term (thesis, section 9.6). */

@@ -11,13 +11,10 @@ import { recordOf } from './identity.ts'
 
 const FOUNDINGS = 2 ** 48
 
-/**
- * Returns the membership raised to the highest version that all its replicas support, but not above
- * `targetVersion`.
- */
+/** Returns the membership raised to the highest version that all its replicas support. */
 export function withCommonVersion(raft: Raft, membership: Membership): Membership {
   const supported = replicasOf(membership).map((pid) => raft.versions.get(pid) ?? 1)
-  const version = Math.min(targetVersionOf(raft), ...supported)
+  const version = Math.min(raft.tuning.version, ...supported)
   if (version <= versionOf(membership)) return membership
   // Derive a random founding number from the replica id and the incarnation, which are both random.
   const { replicaId, incarnation } = recordOf(raft.identity)
@@ -28,7 +25,7 @@ export function withCommonVersion(raft: Raft, membership: Membership): Membershi
 /** As the leader, appends the entry that raises the version, if all members are ready for it. */
 export function advanceVersion(raft: Raft, nowMs: number): void {
   const { log, tuning, commitIndex, followers } = raft
-  if (versionOf(log.membership) >= targetVersionOf(raft) || raft.transfer !== undefined) return
+  if (versionOf(log.membership) >= tuning.version || raft.transfer !== undefined) return
   if (log.membershipIndex > commitIndex || log.termAt(commitIndex) !== raft.term) return
   for (const { state, answeredMs } of followers.values()) {
     // Wait until every member is replicating, because an absent member may come back with an older
@@ -37,8 +34,4 @@ export function advanceVersion(raft: Raft, nowMs: number): void {
   }
   const raised = withCommonVersion(raft, log.membership)
   if (raised !== log.membership) appendMembership(raft, raised, nowMs)
-}
-
-function targetVersionOf({ tuning }: Raft): number {
-  return tuning.targetVersion ?? tuning.version
 }

@@ -107,8 +107,3 @@ export const BORROWING_MACHINES = new WeakSet<object>()
  * short.
  */
 export const LEAN_SAVES = new WeakMap<object, NonNullable<StateMachine<never>['save']>>()
-
-/**
- * The version to raise the group to, for each machine that supports a higher version than it needs.
- */
-export const TARGET_VERSIONS = new WeakMap<object, number>()

@@ -31,6 +31,7 @@ import {
   closedError,
 } from '../client/shared/store-access.ts'
 import {
+  FULL_BYTES,
   type Revision,
   type StoreCommand,
   type StoreResult,
@@ -99,6 +100,10 @@ export class LocalAccess implements StoreAccess {
     return this.#replica.version
   }
 
+  get isFull(): boolean {
+    return this.#replica.state.limits.maxBytes === FULL_BYTES
+  }
+
   get leader(): Pid | undefined {
     return this.#replica.status.value.leader
   }
@@ -119,7 +124,8 @@ export class LocalAccess implements StoreAccess {
     const look = (state: StoreState): Page => {
       const { revision, sorted } = state
       if (query.type === 'list') {
-        return { ...this.#page(sorted, revision, query), mayBeStale: this.#replica.mayBeStale }
+        const { mayBeStale, founding } = this.#replica
+        return { ...this.#page(sorted, revision, query), mayBeStale, founding }
       }
       return { records: state.find(query.key), revision }
     }

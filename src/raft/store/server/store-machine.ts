@@ -32,7 +32,7 @@ export function storeMachine(
       commands.next(command)
       locks?.onCommand(command, index, state)
       const result = state.apply(command, index, version)
-      heap?.check(state)
+      heap?.check(state, command)
       return result
     },
     hash: (state) => state.hash,

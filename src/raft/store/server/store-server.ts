@@ -16,6 +16,7 @@ import { type ChangeBatch, type StoreQuery, readPage } from '../state/store-quer
 import { type MessageLimits, roomOf } from '../../replication/members/message-budget.ts'
 import { Observable, type SchedulerLike, endWith, map, of, race, skip, take, timer } from 'rxjs'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
+import { FULL_BYTES } from '../state/store-command.ts'
 import { packRecords } from '../state/store-record.ts'
 import type { ChangeSource } from './change-source.ts'
 import { Pins } from './pins.ts'
@@ -147,6 +148,7 @@ export class StoreServer {
       values,
       repairs.value,
       mayBeStale,
+      this.#replica.state.limits.maxBytes === FULL_BYTES,
     ] as const
     const packed = packReply({ member, ...content })
     const needed = packed.length + WRAPPER_BYTES

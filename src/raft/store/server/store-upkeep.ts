@@ -7,6 +7,8 @@ import {
   EMPTY,
   type Observable,
   type SchedulerLike,
+  asapScheduler,
+  auditTime,
   catchError,
   defer,
   exhaustMap,
@@ -43,7 +45,8 @@ const LEAVING_MS_MAX = 60_000
 export interface UpkeepSetup extends Pick<Mailbox, 'links'> {
   /** The commands that the replica applies. */
   readonly commands: Observable<StoreCommand>
-  readonly limits: StoreLimits
+  /** Returns the limits that this replica sets while it leads. */
+  readonly limits: () => StoreLimits
   readonly scheduler: SchedulerLike
   readonly warn: Warn
 }
@@ -67,17 +70,17 @@ export function storeUpkeep(
   }
   const write = (command: StoreCommand): Observable<unknown> =>
     replica.upkeep(command).pipe(catchError(report))
-  const ownLimits: StoreCommand = { type: 'limits', ...limits }
+  const ownLimits = (): StoreCommand => ({ type: 'limits', ...limits() })
   const hasOwnLimits = (): boolean => {
     const { maxBytes, maxLeaseMs } = replica.state.limits
-    return maxBytes === limits.maxBytes && maxLeaseMs === limits.maxLeaseMs
+    const own = limits()
+    return maxBytes === own.maxBytes && maxLeaseMs === own.maxLeaseMs
   }
   // A new leader proposes its limits, unless they are already in effect. If its state is not
   // current, it proposes them anyway, because unapplied entries may set other limits.
-  replica.openingCommand = (isCurrent) => (isCurrent && hasOwnLimits() ? undefined : ownLimits)
-  // Write this leader's limits again if they were overwritten. A former leader may retry its own
-  // `limits` command through this leader.
-  const restoreLimits = defer(() => (hasOwnLimits() ? EMPTY : write(ownLimits)))
+  replica.openingCommand = (isCurrent) => (isCurrent && hasOwnLimits() ? undefined : ownLimits())
+  // Emits once after each run of commands. `commands` emits just before a command is applied.
+  const applied = commands.pipe(auditTime(0, asapScheduler))
   const lead = ({ token: leader }: { readonly token: number }): Observable<unknown> => {
     let atMs = 0
     let before = scheduler.now()
@@ -88,11 +91,20 @@ export function storeUpkeep(
       before = now
       return replica.state.hasLeases ? write({ type: 'time', leader, atMs }) : EMPTY
     })
-    const ticks = interval(CLOCK_MS, scheduler).pipe(startWith(0))
-    // Skip the limits at the first tick, when `openingCommand` may still be in flight.
-    const onTick = (_: unknown, count: number): Observable<unknown> =>
-      count === 0 ? writeTime : merge(restoreLimits, writeTime)
-    return ticks.pipe(exhaustMap(onTick))
+    const ticks = interval(CLOCK_MS, scheduler)
+    // Write this leader's limits whenever others are in effect: a store can fill up between two
+    // ticks, and a former leader may retry its own `limits` command through this one.
+    const writeLimits = merge(ticks, applied).pipe(
+      filter(() => !hasOwnLimits()),
+      exhaustMap(() => write(ownLimits())),
+    )
+    return merge(
+      ticks.pipe(
+        startWith(0),
+        exhaustMap(() => writeTime),
+      ),
+      writeLimits,
+    )
   }
   // Revoke a closing holder's lease once the link to it is lost or unresponsive. Every replica does
   // this, because the holder may have been the leader.

@@ -18,10 +18,7 @@
 import type { LeaderClock, LeaseId } from './store-command.ts'
 import { hashNumber, hashSequence } from './digest.ts'
 
-/**
- * How long a lease without keys waits for a write. This equals the default `maxLeaseMs`, so a lease
- * ends early only if that limit was raised. Changing it requires a new store version.
- */
+/** How long a lease without keys waits for a write. Changing it requires a new store version. */
 export const EMPTY_LEASE_MS = 600_000
 
 interface Lease {
@@ -93,6 +90,18 @@ export class Leases {
 
   has(lease: LeaseId): boolean {
     return this.#leases.has(lease)
+  }
+
+  /**
+   * Returns how long the keys of a write with `ttlMs` have left, or 0 if the lease has ended.
+   * Returns undefined for any other lease, and for those that were granted below store version 4.
+   */
+  remainingMs(id: LeaseId): number | undefined {
+    const lease = this.#leases.get(id)
+    if (lease === undefined) return 0
+    const { endsWhenEmpty, expiresAtMs, ttlMs } = lease
+    if (!endsWhenEmpty) return undefined
+    return typeof expiresAtMs === 'number' ? expiresAtMs - this.nowMs : ttlMs
   }
 
   grant(

@@ -65,9 +65,24 @@ export interface StoreCondition {
  * The limits of a store. The leader writes its own limits to the log, and all replicas use them.
  */
 export interface StoreLimits {
-  /** Maximum total size of the keys and values. */
+  /** Maximum total size of the keys and values, or `FULL_BYTES`. */
   readonly maxBytes: number
+  /** Maximum `ttlMs` of a lease, or `UNSET_LEASE_MS`. */
   readonly maxLeaseMs: number
+}
+
+/** The `maxBytes` of a store that has filled its share of the leader's heap, and must not grow. */
+export const FULL_BYTES = 0
+
+/**
+ * The `maxLeaseMs` of a leader without that option. It exceeds every key's `ttlMs`, and is too odd
+ * to be mistaken for an application's limit.
+ */
+export const UNSET_LEASE_MS = 2 ** 53 + 600_000
+
+/** The limits of a store, and the total size of its keys and values. */
+export interface StoreUsage extends StoreLimits {
+  readonly bytes: number
 }
 
 /** A reading of a leader's clock. */
@@ -88,12 +103,19 @@ export type StoreCommand =
       readonly if: readonly StoreCondition[]
       readonly then: readonly StoreWrite[]
       readonly else: readonly StoreWrite[]
+      /** Marks a restore's writes and their leases for `HeapWatch`. `apply` ignores it. */
+      readonly isRestore?: true
     }
   /**
    * Grants a lease. `endsWhenEmpty` marks a lease for a write with `ttlMs`, and is ignored below
    * version 4.
    */
-  | { readonly type: 'grant'; readonly ttlMs: number; readonly endsWhenEmpty?: true | undefined }
+  | {
+      readonly type: 'grant'
+      readonly ttlMs: number
+      readonly endsWhenEmpty?: true | undefined
+      readonly isRestore?: true
+    }
   /**
    * Renews a lease. The closing holder of a lock sets `leaving` to its pid, so that the members
    * revoke the lease once that node has closed.

@@ -12,6 +12,15 @@ export const INTERNAL = '\0'
 /** A virtual key whose value is the number of entries. */
 export const COUNT_KEY = `${INTERNAL}count`
 
+/** A virtual key whose value is the store's `StoreUsage`. Members of 0.16.0 do not have it. */
+export const USAGE_KEY = `${INTERNAL}usage`
+
+/**
+ * Followed by a lease's id, a virtual key whose value is the result of `Leases.remainingMs`.
+ * Members of 0.16.0 do not have it.
+ */
+export const REMAINING_KEY = `${INTERNAL}remaining/`
+
 /**
  * Returns the internal key of a lock. Its value is the holder's lease, and its revision is the
  * fencing token.

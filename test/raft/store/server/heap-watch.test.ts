@@ -1,5 +1,5 @@
 /** The estimate of a store's heap, and who hears of it. */
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { metricsText } from '../../../../src/index.ts'
 import { HeapWatch } from '../../../../src/raft/store/server/heap-watch.ts'
 import { storeMachine } from '../../../../src/raft/store/server/store-machine.ts'
@@ -9,6 +9,12 @@ import { StoreState } from '../../../../src/raft/store/state/store-state.ts'
 import { withGroup } from '../simulated-group.ts'
 
 const VALUE = 'x'.repeat(1_000)
+
+function heapWatch(limitBytes: number, warn: () => void): HeapWatch {
+  const watch = new HeapWatch(limitBytes, warn)
+  onTestFinished(() => watch.close())
+  return watch
+}
 
 function stateOf(keys: number): StoreState {
   const state = new StoreState()
@@ -47,7 +53,7 @@ it('counts a restore before it is committed', () => {
 it('warns before a snapshot is loaded whole, which may never happen', () => {
   const warn = vi.fn()
   const saved = stateOf(5_000)
-  const machine = storeMachine({ next() {} }, undefined, new HeapWatch(saved.heapBytes, warn))
+  const machine = storeMachine({ next() {} }, undefined, heapWatch(saved.heapBytes, warn))
   const state = new StoreState()
   const counts: number[] = []
   warn.mockImplementation(() => counts.push(state.count))
@@ -62,8 +68,19 @@ it.each([
   const warn = vi.fn()
   const state = stateOf(10)
   for (let index = 1; index <= leases; index++) state.apply({ type: 'grant', ttlMs: 1_000 }, index)
-  new HeapWatch(state.heapBytes, warn).check(state)
+  heapWatch(state.heapBytes, warn).check(state)
   expect(warn.mock.calls).toEqual([[expect.stringMatching(text)]])
+})
+
+it('counts the stores of a process together, until they close', () => {
+  const state = stateOf(100)
+  const watches = [1, 2].map(() => heapWatch(6 * state.heapBytes, vi.fn()))
+  watches[0]!.check(state)
+  expect(watches[0]!.isFull(state)).toBe(false)
+  watches[1]!.check(state)
+  expect(watches.map((watch) => watch.isFull(state))).toEqual([true, true])
+  watches[1]!.close()
+  expect(watches[0]!.isFull(state)).toBe(false)
 })
 
 it('has no gauge in a simulation, whose nodes share a heap', () => {

@@ -1,5 +1,5 @@
 /** The limits of a leader hold from the first write that it takes. */
-import type { Observable } from 'rxjs'
+import { type Observable, of } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import {
   type ReplicatedStore,
@@ -21,11 +21,12 @@ const replicaOf = ({ replica }: ReplicatedStore) => replica as StoreReplica
 const put = (ttlMs: number) => (store: ReplicatedStore) => store.put('session', 1, { ttlMs })
 const once = (markerTtlMs: number) => (store: ReplicatedStore) =>
   updateOnce(store, { key: 'count', requestId: 'order', markerTtlMs }, () => 1)
-const LONG_CALLS: [string, Call][] = [
-  ['ttlMs', put(DAY_MS)],
-  ['markerTtlMs', once(DAY_MS)],
-  ['lease', (store) => store.lease(DAY_MS)],
-  ['lock', (store) => store.lock('job', { ttlMs: DAY_MS })],
+/** Each call, with limits that refuse it. */
+const LONG_CALLS: [string, Call, Limits][] = [
+  ['ttlMs', put(DAY_MS), { maxLeaseMs: 600_000 }],
+  ['markerTtlMs', once(DAY_MS), { maxLeaseMs: 600_000 }],
+  ['lease', (store) => store.lease(DAY_MS), {}],
+  ['lock', (store) => store.lock('job', { ttlMs: DAY_MS }), {}],
 ]
 
 class Group {
@@ -81,7 +82,7 @@ function withMembers(members: number[], body: (group: Group) => void, seed = 1) 
   })
 }
 
-describe.each(LONG_CALLS)('a long %s', (_, call) => {
+describe.each(LONG_CALLS)('a long %s', (_, call, low) => {
   it.each([1, 2, CLIENT])('is taken as the first call of node %i to a new store', (pid) =>
     withMembers([1, 2, 3], (group) => {
       for (const one of [1, 2, 3, CLIENT]) group.open(one, { maxLeaseMs: DAY_MS })
@@ -91,7 +92,7 @@ describe.each(LONG_CALLS)('a long %s', (_, call) => {
 
   it('is taken as the first call after a restart that raises the limit', () =>
     withMembers([1], (group) => {
-      group.open(1)
+      group.open(1, low)
       expect(group.call(1, call)).toBe('INVALID_ARGUMENT')
       group.restart(1, { maxLeaseMs: DAY_MS })
       expect(group.call(1, call)).toBe('done')
@@ -99,7 +100,7 @@ describe.each(LONG_CALLS)('a long %s', (_, call) => {
 
   it.each([2, 3, CLIENT])('of node %i is taken if it has waited for a new leader', (pid) =>
     withMembers([1, 2, 3], (group) => {
-      for (const one of [1, 2, 3, CLIENT]) group.open(one, one === 1 ? {} : { maxLeaseMs: DAY_MS })
+      for (const one of [1, 2, 3, CLIENT]) group.open(one, one === 1 ? low : { maxLeaseMs: DAY_MS })
       group.leadAt(1)
       // With a session, the call reaches the next leader at once.
       expect(group.call(pid, put(1_000))).toBe('done')
@@ -114,7 +115,7 @@ describe.each(LONG_CALLS)('a long %s', (_, call) => {
     (pid) =>
       withMembers([1, 2, 3], (group) => {
         for (const one of [1, 2, 3, CLIENT])
-          group.open(one, one === 2 ? { maxLeaseMs: DAY_MS } : {})
+          group.open(one, one === 2 ? { maxLeaseMs: DAY_MS } : low)
         group.leadAt(1)
         group.world.run(1_000)
         expect(group.call(pid, call)).toBe('INVALID_ARGUMENT')
@@ -122,6 +123,32 @@ describe.each(LONG_CALLS)('a long %s', (_, call) => {
         expect(group.call(pid, (store) => store.get('none'))).toBe('done')
         expect(group.call(pid, call)).toBe('done')
       }),
+  )
+})
+
+describe.each([1, 2, CLIENT])('at node %i', (pid) => {
+  const YEAR_MS = 365 * DAY_MS
+  const holders = (ttlMs: number): Call[] => [
+    (store) => store.lease(ttlMs),
+    (store) => store.lock('lock', { ttlMs }),
+    (store) => store.withLock('job', () => of(1), { ttlMs }),
+    (store) => store.singleton('singleton', () => of(1), { ttlMs }),
+  ]
+
+  it('keys have no default limit on their time, and locks and leases have ten minutes', () =>
+    withMembers([1, 2, 3], (group) => {
+      for (const one of [1, 2, 3, CLIENT]) group.open(one)
+      for (const call of holders(600_001)) expect(group.call(pid, call)).toBe('INVALID_ARGUMENT')
+      expect(replicaOf(group.stores.get(1)!).state.leases.size).toBe(0)
+      const calls = [...holders(600_000), once(YEAR_MS), put(YEAR_MS), put(Number.MAX_SAFE_INTEGER)]
+      for (const call of calls) expect(group.call(pid, call)).toBe('done')
+    }))
+
+  it.each([Number.MAX_SAFE_INTEGER, Number.MAX_VALUE, Infinity])('a maxLeaseMs of %d allows long locks', (maxLeaseMs) =>
+    withMembers([1, 2, 3], (group) => {
+      for (const one of [1, 2, 3, CLIENT]) group.open(one, { maxLeaseMs })
+      for (const call of holders(YEAR_MS)) expect(group.call(pid, call)).toBe('done')
+    }),
   )
 })
 
@@ -155,10 +182,7 @@ it('refuses a ttlMs that is too long as quickly as it answers a write', () =>
     expect(group.world.nowMs - nowMs).toBeLessThan(100)
   }))
 
-it.each([
-  [0, {}],
-  [1, { maxLeaseMs: DAY_MS }],
-])('a new store writes its limits %i times with %j, and not again after a calm transfer', (count, limits) =>
+it.each([{}, { maxLeaseMs: DAY_MS }])('a new store writes its limits once with %j, and not again after a calm transfer', (limits) =>
   withMembers([1, 2, 3], (group) => {
     for (const pid of group.members) group.open(pid, limits)
     const applied = group.begin(3, (store) => replicaOf(store).applied)
@@ -167,7 +191,7 @@ it.each([
       group.world.run(2_000)
     }
     const types = applied.values.map((one) => (one as { command: { type: string } }).command.type)
-    expect(types).toEqual(Array(count).fill('limits'))
+    expect(types).toEqual(['limits'])
   }),
 )
 

@@ -41,6 +41,7 @@ import { EMPTY_LEASE_MS } from '../../state/leases.ts'
 import type { LeaseId, StoreCommand, StoreResult, StoreWrite } from '../../state/store-command.ts'
 import { type TransactResult, keysOf } from '../../state/store-command.ts'
 import { type StoreAccess, retryAfter } from '../shared/store-access.ts'
+import { proposeKeyLease } from '../shared/propose-grant.ts'
 import type { TimedWrite, WriteCommand } from './write-command.ts'
 import type { WriteGate } from '../watches/write-gate.ts'
 import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
@@ -231,8 +232,7 @@ export class ExpiringWrites {
     const shared = this.#grants.get(ttlMs)
     if (shared !== undefined) return shared
     const answered = new AsyncSubject<never>()
-    const command = { type: 'grant', ttlMs, endsWhenEmpty: true } as const
-    const grant: Observable<Answer> = this.#access.upkeep(command).pipe(
+    const grant: Observable<Answer> = proposeKeyLease(this.#access, ttlMs).pipe(
       tap({ error: () => this.#grants.get(ttlMs) === grant && this.#grants.delete(ttlMs) }),
       finalize(() => {
         if (this.#untilGranted === answered) this.#untilGranted = EMPTY

@@ -1,6 +1,5 @@
 /** Steps shared by the key-value calls: sending a write, and decoding an entry. */
-import { type Observable, noop } from 'rxjs'
-import { remember } from '../../../../common/base/remember.ts'
+import type { Observable } from 'rxjs'
 import { type Sink, emitTo } from '../../../../common/handlers/sink.ts'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import type { LateGuard } from '../../../../common/runtime/late-subscriptions.ts'
@@ -13,20 +12,14 @@ import { decodeValue } from '../../state/stored-value.ts'
 import type { ClientSetup } from '../client-options.ts'
 import { lostError } from '../leases/hold-lease.ts'
 import type { WriteGuards } from '../pending-writes.ts'
-import type { StoreAccess } from '../shared/store-access.ts'
+import { type StoreAccess, fullError } from '../shared/store-access.ts'
 import type { RejectedEntry, Transaction, TransactionResult } from '../store.ts'
 import type { ChangeFeed } from '../watches/change-feed.ts'
 import type { WriteGate } from '../watches/write-gate.ts'
 import type { BusyKeyWarnings } from './busy-key-warnings.ts'
 import type { ExpiringWrites } from './expiring-writes.ts'
 import type { KeyMutex } from './key-mutex.ts'
-import { describeLoss, differencesOf } from './schema-losses.ts'
 import { type TimedWrite, type WriteSetup, ofValue, writeCommand } from './write-command.ts'
-
-/**
- * Maximum number of view prefixes remembered in `lossyViews`. Applications can generate any number.
- */
-const LOSSY_VIEWS_MAX = 256
 
 /** The dependencies and settings of a store or view. A view shares most of them with its store. */
 export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
@@ -35,10 +28,6 @@ export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
   readonly gate: WriteGate
   readonly mutex: KeyMutex
   readonly expiring: ExpiringWrites
-  /**
-   * The prefixes of the views that have already warned that their schema loses data in an update.
-   */
-  readonly lossyViews: Map<string, true>
   readonly busyKeys: BusyKeyWarnings
   readonly guard: LateGuard
   readonly meterOf: MeterOf
@@ -100,37 +89,13 @@ export function decodedEntry(
   return undefined
 }
 
-/**
- * Returns a function that checks an update's new value, and warns if it lacks data that the schema
- * dropped or changed when decoding the old value.
- */
-export function watchSchema(
-  setup: KeySetup,
-  call: string,
-  record: StoreRecord | undefined,
-  decoded: unknown,
-): (written: unknown) => void {
-  const { access, decode, prefix, lossyViews } = setup
-  if (record?.value === undefined || decode === undefined || lossyViews.has(prefix)) return noop
-  const differences = differencesOf(decodeValue(record.value), decoded)
-  return (written) => {
-    const loss = describeLoss(differences, written)
-    if (loss === undefined || lossyViews.has(prefix)) return
-    remember(lossyViews, prefix, true, LOSSY_VIEWS_MAX)
-    access.warn(`${call} is writing "${record.key}" back after its schema has ${loss}`)
-  }
-}
-
 function expires({ ttlMs }: TimedWrite): boolean {
   return ttlMs !== undefined
 }
 
 function outcomeOf({ result }: { readonly result: unknown }): TransactionResult {
   const { outcome, revision } = result as TransactResult
-  if (outcome === 'full') {
-    const advice = 'delete keys, or raise maxStoreBytes on every replica'
-    throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
-  }
+  if (outcome === 'full') throw fullError()
   if (outcome === 'no-lease') throw lostError('lease')
   return { isDone: outcome === 'then', revision }
 }

@@ -20,7 +20,7 @@ import { DEPTH_MAX } from '../../../../common/codec/limits.ts'
 import { INTERNAL } from '../../state/store-record.ts'
 import { closestName } from '../../../../common/base/closest-name.ts'
 import { decodeValue } from '../../state/stored-value.ts'
-import { isObject } from '../../../../common/base/fields.ts'
+import { type Fields, isObject } from '../../../../common/base/fields.ts'
 import { messageOf } from '../../../../common/base/thrown-text.ts'
 import { messagePack } from '../../../../common/codec/message-pack.ts'
 
@@ -60,6 +60,18 @@ const KEY_MISTAKES: typeof MISTAKES = [
   [/^(prefix|recurs|range)/i, 'a write affects only one key: see deletePrefix'],
 ]
 
+/** The fields of an entry, and of a change that puts one. */
+const ENTRY_FIELDS = new Set([
+  'type',
+  'key',
+  'value',
+  'created',
+  'revision',
+  'lease',
+  'bytes',
+  'hasMore',
+])
+
 const codec = messagePack()
 
 /** A write whose `ttlMs` has yet to be replaced by a lease. */
@@ -70,6 +82,15 @@ export interface WriteCommand extends Extract<StoreCommand, { readonly type: 'tr
   readonly then: readonly TimedWrite[]
   readonly else: readonly TimedWrite[]
 }
+
+/** An encoded write, and how much its value counts towards `maxMessageValues`. */
+interface CheckedWrite {
+  readonly write: TimedWrite
+  readonly count: number
+}
+
+/** The encoded form of each write that `preparePut` has returned. */
+const PREPARED = new WeakMap<TransactionWrite, CheckedWrite>()
 
 /** The settings needed to build a command. */
 export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
@@ -104,27 +125,9 @@ export function writeCommand(
     return { key: fullKey(call, setup.prefix, condition.key), revision: condition.ifRevision }
   }
   const writeOf = (write: TransactionWrite): TimedWrite => {
-    checkWriteOptions(call, 'write', write, ['put', 'value', 'lease', 'ttlMs', 'delete'])
-    if ('delete' in write) {
-      if ('put' in write && write.put !== undefined) {
-        throw invalidArgument(call, ['write: expected put or delete, got both'])
-      }
-      checkWriteOptions(call, 'write', write, ['delete'])
-      return { type: 'delete', key: fullKey(call, setup.prefix, write.delete) }
-    }
-    if (!('put' in write)) {
-      throw invalidArgument(call, ['write: expected { put: key, value } or { delete: key }'])
-    }
-    const key = fullKey(call, setup.prefix, write.put)
-    const lease = leaseOf(call, write.lease)
-    const { data, count } = encodeWritten(call, write.value, setup)
-    values += count
-    const put = { type: 'put', key, data, bytes: data.length } as const
-    const { ttlMs } = write
-    if (ttlMs === undefined) return lease === undefined ? put : Object.assign(put, { lease })
-    checkArgument(call, 'ttlMs', ttlMs, A_TTL)
-    if (lease !== undefined) throw invalidArgument(call, ['expected ttlMs or lease, got both'])
-    return Object.assign(put, { ttlMs })
+    const checked = PREPARED.get(write) ?? checkedWrite(call, write, setup)
+    values += checked.count
+    return checked.write
   }
   const command = {
     type: 'transact',
@@ -138,6 +141,46 @@ export function writeCommand(
   return { ...command, then: command.then.map(decoded), else: command.else.map(decoded) }
 }
 
+/**
+ * Checks and encodes a write now, for a later transaction of any view.
+ *
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function prepareWrite(
+  write: Extract<TransactionWrite, { readonly put: string }>,
+  setup: WriteSetup,
+): TransactionWrite<never> {
+  const checked = checkedWrite('preparePut', write, setup)
+  const prepared = Object.freeze({ ...write, put: checked.write.key })
+  PREPARED.set(prepared, checked)
+  return prepared as TransactionWrite<never>
+}
+
+function checkedWrite(call: string, write: TransactionWrite, setup: WriteSetup): CheckedWrite {
+  checkWriteOptions(call, 'write', write, ['put', 'value', 'lease', 'ttlMs', 'delete'])
+  if ('delete' in write) {
+    if ('put' in write && write.put !== undefined) {
+      throw invalidArgument(call, ['write: expected put or delete, got both'])
+    }
+    checkWriteOptions(call, 'write', write, ['delete'])
+    return { write: { type: 'delete', key: fullKey(call, setup.prefix, write.delete) }, count: 0 }
+  }
+  if (!('put' in write)) {
+    throw invalidArgument(call, ['write: expected { put: key, value } or { delete: key }'])
+  }
+  const key = fullKey(call, setup.prefix, write.put)
+  const lease = leaseOf(call, write.lease)
+  const { data, count } = encodeWritten(call, write.value, setup)
+  const put = { type: 'put', key, data, bytes: data.length } as const
+  const { ttlMs } = write
+  if (ttlMs === undefined) {
+    return { write: lease === undefined ? put : Object.assign(put, { lease }), count }
+  }
+  checkArgument(call, 'ttlMs', ttlMs, A_TTL)
+  if (lease !== undefined) throw invalidArgument(call, ['expected ttlMs or lease, got both'])
+  return { write: Object.assign(put, { ttlMs }), count }
+}
+
 /** Throws for an unknown option, because a write must not go ahead without what it asks for. */
 export function checkWriteOptions(
   call: string,
@@ -146,9 +189,10 @@ export function checkWriteOptions(
   known: readonly string[],
 ): void {
   checkArgument(call, what, options, AN_OBJECT)
-  const fields = options as Readonly<Record<string, unknown>>
+  const fields = options as Fields
   for (const name in fields) {
     if (known.includes(name) || fields[name] === undefined) continue
+    if (isPassedAlong(name, fields, known)) continue
     const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
     const closest = closestName(name, known)
     const advice =
@@ -157,6 +201,16 @@ export function checkWriteOptions(
     // Do not quote the option's value, because it may be the data that the caller wants to store.
     throw invalidArgument(call, [`${name}: unknown option${advice ? ` (${advice})` : ''}`])
   }
+}
+
+/**
+ * Returns whether a field belongs to a whole lock that is passed for its lease, or to a whole entry
+ * or change that is spread into a condition. On its own, such a field asks for something else.
+ */
+function isPassedAlong(name: string, fields: Fields, known: readonly string[]): boolean {
+  if (name === 'token') return 'lease' in fields && known.includes('lease')
+  const isEntry = 'key' in fields && 'created' in fields && 'revision' in fields
+  return isEntry && known.includes('ifRevision') && ENTRY_FIELDS.has(name)
 }
 
 /**

@@ -23,6 +23,7 @@ import {
   timer,
 } from 'rxjs'
 import { type StoreAccess, closedError } from '../shared/store-access.ts'
+import { proposeForHolder } from '../shared/propose-grant.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import { LeaseTimers } from './lease-timers.ts'
 import { LockWaiters } from './lock-waiters.ts'
@@ -519,7 +520,7 @@ export class OwnedLeases {
   }
 
   #propose(command: StoreCommand): ReturnType<StoreAccess['upkeep']> {
-    const proposed = this.#access.upkeep(command)
+    const proposed = proposeForHolder(this.#access, command)
     // Hold a revocation until earlier watches have started, because they must see the keys that it
     // deletes.
     return command.type === 'revoke' ? this.#gate.pass(proposed) : proposed

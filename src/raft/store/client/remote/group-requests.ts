@@ -97,6 +97,8 @@ export class GroupRequests {
   /** The lowest message limits among this node and the members that have answered. */
   limits: MessageLimits
   version = 1
+  /** See `StoreAccess.isFull`. */
+  isFull = false
   readonly warn: Warn
   /** Errors with the reason when the client ends. */
   readonly ended = new Subject<never>()
@@ -342,6 +344,7 @@ export class GroupRequests {
       return false
     }
     if (isInGroup) this.version = Math.max(this.version, version)
+    if (isInGroup) this.isFull = packed.member[8] === true
     this.limits = {
       maxMessageBytes: Math.min(bytes, this.limits.maxMessageBytes),
       maxMessageValues: Math.min(values, this.limits.maxMessageValues),

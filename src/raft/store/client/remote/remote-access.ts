@@ -85,6 +85,10 @@ export class RemoteAccess implements StoreAccess {
     return this.#proposer.commandBytesMax
   }
 
+  get isFull(): boolean {
+    return this.#requests.isFull
+  }
+
   get leader(): Pid | undefined {
     return this.#requests.leader
   }
@@ -161,7 +165,8 @@ export class RemoteAccess implements StoreAccess {
       first(([{ packed }, at]) => packed.read?.[at] !== null),
       map((answered) => {
         const [{ pid, packed }] = answered
-        const page = { ...pageOf(answered), mayBeStale: packed.member[7] }
+        const { 1: founding, 7: mayBeStale } = packed.member
+        const page = { ...pageOf(answered), mayBeStale, founding }
         const { records, revision, rest } = page
         if (rest === undefined) return page
         const next = { ...query, first: rest, limit: query.limit - records.length, pin: revision }

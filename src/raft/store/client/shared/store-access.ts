@@ -7,8 +7,9 @@ import {
   type ErrorCode,
   isClusterError,
 } from '../../../../common/model/cluster-error.ts'
-import { type MonoTypeOperatorFunction, type Observable, of, retry, throwError } from 'rxjs'
+import { type MonoTypeOperatorFunction, type Observable, map, of, retry, throwError } from 'rxjs'
 import type { Revision, StoreCommand, StoreResult } from '../../state/store-command.ts'
+import { decodeValue } from '../../state/stored-value.ts'
 import type { ReadOptions } from '../../../replication/replica.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Environment } from '../../../../common/ports/environment.ts'
@@ -24,6 +25,8 @@ export interface Page extends StoreAnswer {
   readonly more?: Observable<Page> | undefined
   /** For a listing, whether the replica's state may be older than it was before a crash. */
   readonly mayBeStale?: boolean | undefined
+  /** For a listing, the founding number of the replica's group. See `origin.ts`. */
+  readonly founding?: number | undefined
 }
 
 /** A store handle's access to its Raft group. */
@@ -33,6 +36,8 @@ export interface StoreAccess {
   readonly warn: Warn
   /** The group's store version, as far as it is known. */
   readonly version: number
+  /** Whether the store has filled its share of the leader's heap, as far as it is known. */
+  readonly isFull: boolean
   /** The group's leader, as far as it is known. */
   readonly leader: Pid | undefined
   /**
@@ -73,6 +78,23 @@ export interface StoreAccess {
   handOver(): Observable<unknown>
   /** Closes the access when subscribed to, and completes when it is closed. */
   close(): Observable<unknown>
+}
+
+/** Emits the value of a virtual key, or undefined if the member that answers does not have it. */
+export function readVirtual<Value>(
+  access: StoreAccess,
+  key: string,
+  mode: ReadMode = 'linearizable',
+): Observable<Value | undefined> {
+  const valueOf = ({ records: [record] }: Page): Value | undefined =>
+    record?.value === undefined ? undefined : (decodeValue(record.value) as Value)
+  return access.read({ type: 'get', key }, mode).pipe(map(valueOf))
+}
+
+/** Creates the error for a write that would make a full store grow. */
+export function fullError(): ClusterError {
+  const advice = 'give every replica a larger --max-old-space-size, or raise its maxStoreBytes'
+  return new ClusterError('STORE_FULL', `the store is full: delete keys, ${advice}`)
 }
 
 const READ_AGAIN = 'read the current state again, or use watchAll, which does so automatically'

@@ -112,6 +112,7 @@ export interface PackedReply {
     maxMessageValues: number,
     repairs?: number,
     mayBeStale?: boolean,
+    isFull?: boolean,
   ]
   readonly propose?: BlockOutcome | undefined
   /** The answers to as many of the queries as fit, in order. */

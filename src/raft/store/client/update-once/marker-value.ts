@@ -5,6 +5,9 @@
  */
 import { createHash } from 'node:crypto'
 
+/** The start of every marker's key. */
+export const MARKER_PREFIX = 'done/'
+
 /** Distinguishes a hash from the values in markers that applications write themselves. */
 const PREFIX = 'fp1:'
 /**

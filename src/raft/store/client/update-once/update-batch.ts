@@ -5,7 +5,8 @@ import { isPromiseLike } from '../../../../common/base/fields.ts'
 import { invalidArgument } from '../../../../common/model/check-arguments.ts'
 import { StoreRecord } from '../../state/store-record.ts'
 import { decodeValue } from '../../state/stored-value.ts'
-import { type KeySetup, decodedEntry, watchSchema } from '../keys/key-steps.ts'
+import type { KeySetup } from '../keys/key-steps.ts'
+import { presentValue } from '../keys/present-value.ts'
 import { WRITES_MAX, encodeWritten } from '../keys/write-command.ts'
 import type { Transaction, TransactionWrite } from '../store.ts'
 import { haveOtherFingerprints } from './marker-value.ts'
@@ -100,16 +101,14 @@ export class UpdateBatch {
    */
   #apply({ setup, marker, markerValue, markerTtlMs, change }: UpdateCall): unknown {
     setup.expiring.checkTtl('updateOnce', markerTtlMs)
-    const present = decodedEntry(setup, this.#latest, undefined)?.value
-    const checkLoss = watchSchema(setup, 'updateOnce', this.#latest, present)
-    const value = change(present)
+    const present = presentValue(setup, this.#latest)
+    const value = change(present.value)
     checkReturned(value)
-    const { data } = encodeWritten('updateOnce', value, setup)
+    const { data } = encodeWritten('updateOnce', value, present.setup)
     if (data.length > setup.access.commandBytesMax) {
       const problem = `value: its ${data.length} bytes do not fit into a message`
       throw invalidArgument('updateOnce', [`${problem}: raise maxMessageBytes`])
     }
-    checkLoss(value)
     this.#latest = new StoreRecord(this.#stored.key, 0, 0, data)
     this.#markers.set(marker, { put: marker, value: markerValue, ttlMs: markerTtlMs })
     return value
