@@ -212,3 +212,17 @@ it.each(RELEASES)('restores the backup of a store of %s', async (release) => {
     PERMANENT.map(({ key, value }) => ({ key, value })),
   )
 })
+
+it('restores a backup of version 2, with its expiring keys and markers', async () => {
+  const { open, config } = await unpack('d0e03ef6')
+  const store = openStore(...(await open('store', 1, [1])))
+  await store.list('')
+  const restored = await command('store', 'restore', config, fixture('store-backup-2/expiring-backup.jsonl'), '--as', '5')
+  expect(restored).toMatchObject({ code: 0, out: expect.stringContaining('14 keys restored; 1 key had expired') })
+  for (const [key, value] of Object.entries(VALUES)) {
+    expect((await store.get(`permanent/${key}`))?.lease).toBeUndefined()
+    expect(await store.get(`permanent/${key}`)).toMatchObject({ value })
+    expect(await store.get(`expiring/${key}`)).toMatchObject({ value, lease: expect.any(Number) })
+  }
+  expect(await updateOnce(store, { key: 'count', requestId: 'order' }, addOne)).toEqual({ isRepeat: true })
+})

@@ -15,7 +15,7 @@ const CLEAR = '\u001B[2K'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
-/** Saves the keys at one revision, except leased and expiring keys. */
+/** Saves the keys at one revision, except leased keys. */
 export function backup(
   config: string,
   file: string,
@@ -51,7 +51,8 @@ export function restore(
       restoreStore(store, file, { ...shared, overwrite }),
     )
     if (done === undefined) return
-    console.log(json === true ? jsonLine(done) : `${formatCount(done.keys, 'key')} restored`)
+    const rest = done.expiredKeys ? `; ${formatCount(done.expiredKeys, 'key')} had expired` : ''
+    console.log(json === true ? jsonLine(done) : `${formatCount(done.keys, 'key')} restored${rest}`)
   })
 }
 

@@ -1,5 +1,5 @@
 /** Streams the keys of a store into a backup file, and out of it. */
-import { type ReplaceOptions, protectFormer } from './former-backup.ts'
+import { type ReplaceOptions, markOfHeader, protectFormer } from './former-backup.ts'
 import {
   BackupChecksum,
   type BackupHeader,
@@ -10,16 +10,17 @@ import {
   parseHeader,
   parseKey,
 } from './backup-format.ts'
-import { INTERNAL, type StoreRecord } from '../store/state/store-record.ts'
+import type { LeaseId } from '../store/state/store-command.ts'
 import { type StoredValue, decodeValue } from '../store/state/stored-value.ts'
 import { chunksOf, writeAtomically } from './safe-files.ts'
 import { encodeWritten, fullKey } from '../store/client/keys/write-command.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { FileHandle } from 'node:fs/promises'
-import type { StoreAnswer } from '../store/state/store-query.ts'
+import type { Page } from '../store/client/shared/store-access.ts'
 import { clientSetupOf } from '../store/client/client-options.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { readLines } from './read-lines.ts'
+import { systemDate } from '../../common/runtime/system.ts'
 
 /**
  * Maximum length of a line. The largest value takes less than half of it, even with every character
@@ -32,53 +33,75 @@ const WRITE_CHARACTERS = 32_768
 export interface SavedKey {
   readonly key: string
   readonly data: Uint8Array
+  readonly expiresAtMs: number | undefined
 }
 
-/**
- * Returns whether an entry outlives its writer: it has no lease, and is not an internal key such as
- * a lock.
- */
-export function isPermanent({ key, lease }: StoreRecord): boolean {
-  return lease === undefined && !key.startsWith(INTERNAL)
+/** The store that a backup saves. */
+export interface BackupSource {
+  readonly group: string
+  /** The keys of one revision, without internal ones. */
+  readonly pages: AsyncIterable<Page> | Iterable<Page>
+  /** Returns the result of `Leases.remainingMs` for each lease. */
+  remainingMsOf(leases: readonly LeaseId[]): Promise<readonly (number | undefined)[]>
 }
 
-/** Returns how many keys of the application a backup or a recovery leaves out. */
-export function countLeased(records: readonly StoreRecord[]): number {
-  return records.filter(({ key, lease }) => lease !== undefined && !key.startsWith(INTERNAL)).length
-}
-
-/** Writes a backup of one revision, without leased or internal keys. */
-export function writeBackup(
+/** Writes a backup of one revision, with the permanent keys and those that have a `ttlMs`. */
+export async function writeBackup(
   path: string,
-  group: string,
-  pages: AsyncIterable<StoreAnswer> | Iterable<StoreAnswer>,
+  { group, pages, remainingMsOf }: BackupSource,
   options?: ReplaceOptions,
 ): Promise<BackupSummary> {
-  const write = async (file: FileHandle): Promise<BackupSummary> => {
-    const summary = { group, revision: 0, keys: 0 }
+  let leasedKeys = 0
+  const expiries = new Map<LeaseId, number | undefined>()
+  const readExpiries = async (records: Page['records']): Promise<void> => {
+    const all = new Set(records.map(({ lease }) => lease))
+    const leases = [...all]
+      .filter((lease) => lease !== undefined)
+      .filter((one) => !expiries.has(one))
+    if (leases.length === 0) return
+    const remaining = await remainingMsOf(leases)
+    const nowMs = systemDate().getTime()
+    leases.forEach((lease, at) => {
+      const ms = remaining[at]
+      expiries.set(
+        lease,
+        ms === undefined ? ms : Math.min(Math.ceil(nowMs + ms), Number.MAX_SAFE_INTEGER),
+      )
+    })
+  }
+  const write = async (file: FileHandle): Promise<BackupHeader> => {
+    let header: BackupHeader = { group, revision: 0, keys: 0 }
     const checksum = new BackupChecksum()
     let lines = ''
-    let leasedKeys = 0
+    let keys = 0
     const flush = async (): Promise<void> => {
       checksum.add(lines)
       await file.writeFile(lines)
       lines = ''
     }
-    await file.writeFile(headerLine({ ...summary, sha256: undefined }))
-    for await (const { records, revision } of pages) {
-      summary.revision = revision
-      leasedKeys += countLeased(records)
-      for (const { key, value } of records.filter(isPermanent)) {
-        summary.keys++
-        lines += keyLine(key, decodeValue(value as StoredValue))
+    await file.writeFile(headerLine(header))
+    for await (const { records, revision, founding = header.founding } of pages) {
+      await readExpiries(records)
+      for (const { key, value, lease } of records) {
+        const expiresAtMs = lease === undefined ? undefined : expiries.get(lease)
+        if (lease !== undefined && expiresAtMs === undefined) {
+          leasedKeys++
+          continue
+        }
+        keys++
+        lines += keyLine({ key, expiresAtMs, value: decodeValue(value as StoredValue) })
         if (lines.length >= WRITE_CHARACTERS) await flush()
       }
+      header = { group, founding, revision, keys }
     }
     await flush()
-    await file.write(headerLine({ ...summary, sha256: checksum.finish(summary) }), 0)
-    return leasedKeys === 0 ? summary : { ...summary, leasedKeys }
+    await file.write(headerLine({ ...header, sha256: checksum.finish(header) }), 0)
+    return header
   }
-  return writeAtomically(path, write, (real, summary) => protectFormer(real, summary, options))
+  const { revision, keys } = await writeAtomically(path, write, (real, header) =>
+    protectFormer(real, markOfHeader(header), options),
+  )
+  return { group, revision, keys, ...(leasedKeys > 0 && { leasedKeys }) }
 }
 
 /**
@@ -107,12 +130,13 @@ export async function readBackup(
         header = parseHeader(line)
         continue
       }
-      const { key, value } = parseKey(line)
+      const { key, expiresAtMs, value } = parseKey(line)
       // Reject a repeat of the previous key, because a doubled line could hide a missing line from
       // the count.
       if (key === previous) throw invalidBackup('the previous line has the same key')
       previous = key
-      saved = { key: fullKey('put', '', key), data: encodeWritten('put', value, setup).data }
+      const { data } = encodeWritten('put', value, setup)
+      saved = { key: fullKey('put', '', key), data, expiresAtMs }
     } catch (error) {
       const [issue = messageOf(error)] = error instanceof ClusterError ? error.issues : []
       throw invalidBackup(`${path}, line ${number}: ${issue}`)

@@ -1,10 +1,12 @@
 /**
  * The lines of a store's backup: a header, then one line per key.
  *
- *     {"version":1,"group":"orders","revision":42,"keys":1,"sha256":"9f2c…"}
+ *     {"version":2,"group":"orders","founding":7301,"revision":42,"keys":2,"sha256":"9f2c…"}
  *     {"key":"a","value":{"state":"new"}}
+ *     {"key":"b","expiresAtMs":1798761600000,"value":true}
  *
- * The header in a backup of 0.2.0 has neither `version` nor `sha256`.
+ * Version 1 has neither `founding` nor `expiresAtMs`. The header in a backup of 0.2.0 also lacks
+ * `version` and `sha256`.
  */
 import { FLOOR_MAX, type Revision } from '../store/state/store-command.ts'
 import { type Fields, isCount, isObject } from '../../common/base/fields.ts'
@@ -14,9 +16,11 @@ import { createHash } from 'node:crypto'
 import { inexactNumber } from '../../common/base/exact-json.ts'
 import { jsonLine } from '../../common/base/escape-text.ts'
 
-const VERSION = 1
-const USUAL_START = /^\{"key":"([^"\\\p{Cc}]*)","value":/u
-const HEADER_FIELDS = ['version', 'group', 'revision', 'keys', 'sha256']
+const VERSION = 2
+/** The maximum length of a header, without the group's name. */
+const HEADER_CHARACTERS = 176
+const USUAL_START = /^\{"key":"([^"\\\p{Cc}]*)",(?:"expiresAtMs":([1-9]\d*),)?"value":/u
+const HEADER_FIELDS = ['version', 'group', 'founding', 'revision', 'keys', 'sha256']
 
 /** A summary of a store backup. */
 export interface BackupSummary {
@@ -24,13 +28,25 @@ export interface BackupSummary {
   /** The store revision that the backup captures. */
   readonly revision: Revision
   readonly keys: number
-  /** How many leased or expiring keys a new backup has left out. Absent if there are none. */
+  /**
+   * How many keys a new backup has left out: those of `lease()` and locks, and expiring keys whose
+   * time it could not read. Absent if there are none.
+   */
   readonly leasedKeys?: number | undefined
 }
 
 /** The first line of a backup. */
 export interface BackupHeader extends BackupSummary {
-  readonly sha256: string | undefined
+  /** Tells groups of the same name apart. See `origin.ts`. */
+  readonly founding?: number | undefined
+  readonly sha256?: string | undefined
+}
+
+/** A key's line. `expiresAtMs` is a Unix time, and is absent for a permanent key. */
+export interface KeyLine {
+  readonly key: string
+  readonly expiresAtMs?: number | undefined
+  readonly value: unknown
 }
 
 /**
@@ -45,8 +61,9 @@ export class BackupChecksum {
     this.#hash.update(lines)
   }
 
-  finish({ group, revision, keys }: BackupSummary): string {
-    return this.#hash.update(JSON.stringify([group, revision, keys])).digest('hex')
+  finish({ group, founding, revision, keys }: BackupHeader): string {
+    const summary = [group, revision, keys, ...(founding === undefined ? [] : [founding])]
+    return this.#hash.update(JSON.stringify(summary)).digest('hex')
   }
 }
 
@@ -54,25 +71,25 @@ export class BackupChecksum {
  * Returns the header line, padded to a length that depends only on the group. It can therefore be
  * overwritten in place once the checksum is known.
  */
-export function headerLine({ group, revision, keys, sha256 = '' }: BackupHeader): string {
-  const padding = ' '.repeat(16 + 10 + 64 - `${revision}${keys}${sha256}`.length)
-  return `${jsonLine({ version: VERSION, group, revision, keys, sha256 })}${padding}\n`
+export function headerLine({ group, founding, revision, keys, sha256 = '' }: BackupHeader): string {
+  const line = jsonLine({ version: VERSION, group, founding, revision, keys, sha256 })
+  return `${line.padEnd(jsonLine(group).length + HEADER_CHARACTERS)}\n`
 }
 
 /** Returns the line of one key. */
-export function keyLine(key: string, value: unknown): string {
-  return `${jsonLine({ key, value: toJson(value) })}\n`
+export function keyLine({ key, expiresAtMs, value }: KeyLine): string {
+  return `${jsonLine({ key, expiresAtMs, value: toJson(value) })}\n`
 }
 
 /** @throws ClusterError `BACKUP_INVALID` */
 export function parseHeader(line: string): BackupHeader {
   const fields = parseObject(line, 'the header of a backup')
-  const { version, group, revision, keys, sha256 } = fields
+  const { version, group, founding, revision, keys, sha256 } = fields
   if (isCount(version) && version > VERSION && typeof group === 'string') {
     const advice = 'restore it with the release that wrote it'
     throw invalidBackup(
-      `the backup has format version ${version}, but this release reads only version ` +
-        `${VERSION}: ${advice}`,
+      `the backup has format version ${version}, but this release reads only up to ` +
+        `version ${VERSION}: ${advice}`,
     )
   }
   if (typeof group !== 'string' || !isCount(revision) || !isCount(keys)) {
@@ -80,20 +97,27 @@ export function parseHeader(line: string): BackupHeader {
   }
   checkFields(fields, HEADER_FIELDS)
   if (revision >= FLOOR_MAX) throw invalidBackup(`expected a revision below ${FLOOR_MAX}`)
-  if (version === undefined && sha256 === undefined) return { group, revision, keys, sha256 }
-  if (version === VERSION && typeof sha256 === 'string') return { group, revision, keys, sha256 }
+  if (founding !== undefined && !isCount(founding))
+    throw invalidBackup('expected a number in "founding"')
+  const header = { group, founding, revision, keys }
+  if (version === undefined && sha256 === undefined) return header
+  if ((version === 1 || version === VERSION) && typeof sha256 === 'string')
+    return { ...header, sha256 }
   throw invalidBackup(`expected both "version": ${VERSION} and "sha256", or neither`)
 }
 
 /** @throws ClusterError `BACKUP_INVALID` */
-export function parseKey(line: string): { readonly key: string; readonly value: unknown } {
+export function parseKey(line: string): KeyLine {
   const fields = parseUsualKey(line) ?? parseObject(line, 'a key with its value')
-  const { key, value } = fields
+  const { key, expiresAtMs, value } = fields
   if (typeof key !== 'string') throw invalidBackup('expected a string in "key"')
+  if (expiresAtMs !== undefined && !isCount(expiresAtMs)) {
+    throw invalidBackup('expected whole milliseconds since 1970 in "expiresAtMs"')
+  }
   if (value === undefined) throw invalidBackup('"value" is missing')
   if (isTooDeep(value)) throw invalidBackup('"value" is nested too deeply')
-  checkFields(fields, ['key', 'value'])
-  return { key, value: fromJson(value) }
+  checkFields(fields, ['key', 'expiresAtMs', 'value'])
+  return { key, expiresAtMs, value: fromJson(value) }
 }
 
 /** Creates the error for a file that is not a valid backup. */
@@ -112,7 +136,7 @@ function parseUsualKey(line: string): Fields | undefined {
   try {
     const value: unknown = JSON.parse(json)
     const isExact = typeof value === 'string' || inexactNumber(json) === undefined
-    return isExact ? { key: match[1], value } : undefined
+    return isExact ? { key: match[1], expiresAtMs: match[2] && Number(match[2]), value } : undefined
   } catch {
     // Fall back to `parseObject`, which reports the problem.
     return undefined

@@ -1,21 +1,22 @@
 /** The function `backupStore`. */
+import { type Observable, forkJoin } from 'rxjs'
 import { staleBackupError } from '../replication/state/stale-state.ts'
 import { type BackupOptions, StoreLink } from './store-link.ts'
 import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
-import type { Page, ReadMode } from '../store/client/shared/store-access.ts'
+import { type Page, type ReadMode, readVirtual } from '../store/client/shared/store-access.ts'
 import type { Store, StoreReadOptions } from '../store/client/store.ts'
 import type { BackupSummary } from './backup-format.ts'
-import { COUNT_KEY } from '../store/state/store-record.ts'
-import { type StoredValue, decodeValue } from '../store/state/stored-value.ts'
+import { COUNT_KEY, REMAINING_KEY } from '../store/state/store-record.ts'
+import type { LeaseId } from '../store/state/store-command.ts'
 import { A_BOOLEAN, oneOf } from '../../common/model/check-arguments.ts'
-import { writeBackup } from './backup-file.ts'
+import { type BackupSource, writeBackup } from './backup-file.ts'
 
 const ATTEMPTS = 3
 const RULES = { read: oneOf('linearizable', 'lease', 'local'), force: A_BOOLEAN }
 
 /**
- * Saves one revision of a store to a file without blocking writes. Locks and leased keys are not
- * included.
+ * Saves one revision of a store to a file without blocking writes. Keys with `ttlMs` are saved
+ * with their time of expiry. Locks and the keys of `lease()` are left out.
  *
  * ```ts usage
  * const { keys, revision } = await backupStore(store, 'orders.jsonl')
@@ -39,12 +40,15 @@ export async function backupStore<Value, Input>(
   if (options.read !== 'local') {
     link.alternative = "; without a majority that can write, pass --local (read: 'local')"
   }
+  const { access } = link
+  const readRemaining = (lease: LeaseId): Observable<number | undefined> =>
+    readVirtual(access, `${REMAINING_KEY}${lease}`, options.read)
+  const remainingMsOf: BackupSource['remainingMsOf'] = (leases) =>
+    link.answer(forkJoin(leases.map(readRemaining)))
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     try {
-      return await writeBackup(file, link.access.group, pagesOf(link, options.read), {
-        force: options.force,
-        warn: link.access.warn,
-      })
+      const source = { group: access.group, pages: pagesOf(link, options.read), remainingMsOf }
+      return await writeBackup(file, source, { force: options.force, warn: access.warn })
     } catch (error) {
       if (!isClusterError(error, 'REVISION_COMPACTED')) throw error
     }
@@ -58,9 +62,7 @@ export async function backupStore<Value, Input>(
 }
 
 async function* pagesOf(link: StoreLink, mode: ReadMode = 'linearizable'): AsyncGenerator<Page> {
-  const [count] = (await link.answer(link.access.read({ type: 'get', key: COUNT_KEY }, mode)))
-    .records
-  const total = decodeValue(count?.value as StoredValue) as number
+  const total = (await link.answer(readVirtual<number>(link.access, COUNT_KEY, mode))) ?? 0
   let keys = 0
   let page = await link.list('', Infinity, mode)
   if (mode === 'local' && page.revision === 0) {

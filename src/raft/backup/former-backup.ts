@@ -1,10 +1,11 @@
 /**
  * Preserves an existing backup that is about to be replaced, unless the new backup supersedes it.
  */
-import { type BackupSummary, parseHeader } from './backup-format.ts'
+import type { BackupHeader, BackupSummary } from './backup-format.ts'
 import { link, open, rename } from 'node:fs/promises'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
+import { isCount } from '../../common/base/fields.ts'
 import { crc32 } from 'node:zlib'
 import { existsSync } from 'node:fs'
 import { systemEnvironment } from '../../common/runtime/system.ts'
@@ -14,8 +15,8 @@ import { type Origin, areForeign, originOf } from '../consensus/raft/origin.ts'
 const START_BYTES = 128 * 1024
 
 /**
- * What distinguishes one backup from another. For a replica's backup, `revision` is the log index,
- * and `origin` identifies the group.
+ * What distinguishes one backup from another. For a replica's backup, `revision` is the log index.
+ * `origin` identifies the group, and is absent from a store's backup before version 2.
  */
 export interface BackupMark extends Omit<BackupSummary, 'keys'> {
   readonly keys?: number
@@ -27,6 +28,11 @@ export interface ReplaceOptions {
   /** Lets a store without keys replace a backup with keys. */
   readonly force?: boolean | undefined
   readonly warn?: ((problem: string) => void) | undefined
+}
+
+/** Returns the mark of a store's backup. */
+export function markOfHeader({ group, founding, revision, keys }: BackupHeader): BackupMark {
+  return { group, revision, keys, ...(founding !== undefined && { origin: [founding] }) }
 }
 
 /** Emits a warning without going through a node. */
@@ -60,17 +66,16 @@ export async function protectFormer(
     former.group !== next.group ||
     (former.keys === undefined) !== (next.keys === undefined) ||
     areForeign(former.origin ?? [], next.origin ?? [])
-  if (!isOther && !losesKeys && former.revision <= next.revision) return
+  const isUnsure = (former.origin === undefined) !== (next.origin === undefined)
+  if (!isOther && !isUnsure && !losesKeys && former.revision <= next.revision) return
   let kept = `${path}.${former.revision}.kept`
   for (let count = 2; existsSync(kept); count++) kept = `${path}.${former.revision}-${count}.kept`
   // Fall back to a rename, because not every file system has hard links.
   await link(path, kept).catch(() => whenReleased(() => rename(path, kept)))
-  const other = `belongs to a different group (${JSON.stringify(former.group)})`
-  const why = isOther
-    ? other
-    : losesKeys
-      ? 'has keys that this empty backup lacks'
-      : 'is newer than this backup'
+  let why = 'may belong to a different group of the same name'
+  if (former.revision > next.revision) why = 'is newer than this backup'
+  if (losesKeys) why = 'has keys that this empty backup lacks'
+  if (isOther) why = `belongs to a different group (${JSON.stringify(former.group)})`
   warn(`the existing ${path} ${why}, so it was kept as ${kept}`)
 }
 
@@ -83,13 +88,16 @@ async function markOf(path: string): Promise<BackupMark | undefined> {
   const decoder = new SnapshotDecoder(crc32)
   const [label] = decoder.push(start)
   try {
-    if (decoder.head === undefined)
-      return parseHeader(
-        start
-          .toString()
-          .trim()
-          .split(/[\r\n]/, 1)[0] ?? '',
-      )
+    if (decoder.head === undefined) {
+      // Check no more than this, so that the backup of a later release is protected too.
+      const [line = ''] = start
+        .toString()
+        .trim()
+        .split(/[\r\n]/, 1)
+      const header = JSON.parse(line) as BackupHeader
+      const isHeader = typeof header.group === 'string' && isCount(header.revision)
+      return isHeader ? markOfHeader(header) : undefined
+    }
     const { last, membership } = decoder.head
     const named: unknown =
       label?.[0] === 0 ? JSON.parse(Buffer.from(label).toString('utf8', 1)) : {}

@@ -19,7 +19,7 @@ import { SNAPSHOT_FILE } from '../storage/snapshot-file.ts'
 import { blockPart } from '../replication/state/applier.ts'
 import { existsSync } from 'node:fs'
 import { whenReleased } from '../../common/files/windows.ts'
-import { writeBackup } from './backup-file.ts'
+import { type BackupSource, writeBackup } from './backup-file.ts'
 
 const RULES = { acceptLoss: A_BOOLEAN, machine: oneOf('store', 'custom') }
 
@@ -43,7 +43,10 @@ export interface RecoveryReport extends FolderReport {
   readonly machine: 'store' | 'custom'
   /** The paths of the new folders, or the path of the backup file. */
   readonly written: readonly string[]
-  /** How many leased or expiring keys of a store were left out. Absent if there are none. */
+  /**
+   * How many keys of a store were left out: those of `lease()` and locks, and expiring keys that
+   * were written below store version 4. Absent if there are none.
+   */
   readonly leasedKeys?: number | undefined
 }
 
@@ -58,8 +61,9 @@ export interface RecoveryReport extends FolderReport {
  *
  * Every entry in the folder is kept, including the `uncertain` ones. Writes that never reached this
  * replica are lost. Indexes, revisions and tokens resume from a value above the current Unix time
- * in microseconds. A store loses its leases and locks. For any other state machine, the new
- * replicas replay the snapshot and the log.
+ * in microseconds. A store loses its locks and the keys of `lease()`. Keys with `ttlMs` keep the
+ * time that they had left. For any other state machine, the new replicas replay the snapshot and
+ * the log.
  *
  * Keys keep their revisions. For a custom machine, replayed commands keep their indexes, terms and
  * versions, and do not appear in `applied`.
@@ -105,10 +109,13 @@ export async function recoverReplica(
   }
   if (state === undefined) await writeImage(options.backup, image)
   else {
-    const { sorted, revision } = state
-    await writeBackup(options.backup, image.group, [{ records: [...sorted.from('')], revision }], {
-      force: options.force,
-    })
+    const { sorted, revision, leases } = state
+    const source: BackupSource = {
+      group: image.group,
+      pages: [{ records: [...sorted.from('')], revision, founding: image.membership.founding }],
+      remainingMsOf: async (some) => some.map((lease) => leases.remainingMs(lease)),
+    }
+    await writeBackup(options.backup, source, { force: options.force })
   }
   return { ...result, written: [options.backup] }
 }

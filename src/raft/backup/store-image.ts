@@ -7,7 +7,7 @@ import type { StateMachine } from '../replication/state/state-machine.ts'
 import { floorAbove } from './clock-floor.ts'
 import { encodeState } from '../replication/state/state-bytes.ts'
 import { isObject } from '../../common/base/fields.ts'
-import { countLeased, isPermanent } from './backup-file.ts'
+import { INTERNAL } from '../store/state/store-record.ts'
 import { isStoreCommand } from '../store/state/store-command.ts'
 import { messagePack } from '../../common/codec/message-pack.ts'
 import { saveStore } from '../store/state/store-snapshot.ts'
@@ -47,8 +47,8 @@ export async function isStoreImage(
 }
 
 /**
- * Replays a store's image. Returns its permanent keys at the last revision, and the number of
- * leased keys that were left out.
+ * Replays a store's image. Returns its permanent and expiring keys at the last revision, and the
+ * number of leased keys that were left out.
  */
 export async function storeOf(
   image: ReplicaImage,
@@ -61,16 +61,23 @@ export async function storeOf(
         'that wrote it',
     )
   }
-  const { revision, limits, sorted } = await replay(image, storeMachine({ next: () => undefined }))
+  const former = await replay(image, storeMachine({ next: () => undefined }))
+  const { revision, limits } = former
   const state = Object.assign(new StoreState(), { revision, limits })
-  const records = [...sorted.from('')]
-  for (const record of records) if (isPermanent(record)) state.set(record)
-  return { state, leasedKeys: countLeased(records) }
+  // Keep the leases of writes with `ttlMs`. The others belong to processes of the former group.
+  const { nowMs, leases } = former.leases.save()
+  const expiring = leases.filter(([, , , endsWhenEmpty]) => endsWhenEmpty)
+  state.leases.restore({ nowMs, clock: { leader: 0, atMs: 0 }, leases: expiring, locks: [] })
+  let leasedKeys = 0
+  for (const record of former.sorted.from('')) {
+    if (record.lease !== undefined && !state.leases.has(record.lease)) leasedKeys++
+    else if (!record.key.startsWith(INTERNAL)) state.set(record)
+  }
+  return { state, leasedKeys }
 }
 
 /**
- * Returns the image for a new group: the store without leases, locks and history, and with its
- * revision raised above the old group's.
+ * Returns the image for a new group, with the store's revision raised above the old group's.
  */
 export function renewedStore(image: ReplicaImage, state: StoreState): ReplicaImage {
   state.revision = floorAbove(state.revision)

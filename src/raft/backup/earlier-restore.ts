@@ -1,0 +1,47 @@
+/** Recognizes the keys that an earlier restore of the same backup has left in a store. */
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import type { StoreRecord } from '../store/state/store-record.ts'
+import { readBackup } from './backup-file.ts'
+import type { StoreLink } from './store-link.ts'
+import type { VerifiedBackup } from './verified-backup.ts'
+
+/**
+ * Returns whether the earlier restore was committed. Otherwise, it has written only expiring keys.
+ *
+ * @throws ClusterError `RESTORE_FAILED` if the store holds anything else
+ */
+export async function checkEarlierRestore(
+  link: StoreLink,
+  { file, path, header, counts }: VerifiedBackup,
+): Promise<boolean> {
+  const records = recordsOf(link)
+  let { value: record } = await records.next()
+  let permanent = 0
+  // The store and the backup both list their keys in order.
+  await readBackup(file, path, async ({ key, data, expiresAtMs }) => {
+    if (record === undefined || record.key > key) return
+    const { value = '', lease, revision } = record
+    const stored = typeof value === 'string' ? Buffer.from(value, 'latin1') : value
+    const isSame =
+      record.key === key &&
+      Buffer.compare(stored, data) === 0 &&
+      (lease === undefined) === (expiresAtMs === undefined)
+    if (!isSame || revision <= header.revision) throw notEmptyError()
+    if (lease === undefined) permanent++
+    record = (await records.next()).value
+  })
+  if (record !== undefined || (permanent > 0 && permanent < counts.permanent)) throw notEmptyError()
+  return permanent > 0
+}
+
+async function* recordsOf(link: StoreLink): AsyncGenerator<StoreRecord, undefined> {
+  for (let page = await link.list('', Infinity); ; page = await link.answer(page.more)) {
+    yield* page.records
+    if (page.more === undefined) return undefined
+  }
+}
+
+function notEmptyError(): ClusterError {
+  const advice = 'restore into a new group, or merge with --overwrite (overwrite: true)'
+  return new ClusterError('RESTORE_FAILED', `the store is not empty: ${advice}`)
+}
