@@ -4,7 +4,8 @@
  *
  * A replica sends its peers a `threw` note with the entries at which `apply` threw. A peer that has
  * applied such an entry without an error reports a mismatch, and replies. If nothing throws,
- * nothing is sent.
+ * nothing is sent. A note can be lost, and a peer that agrees does not reply, so the failures are
+ * resent until a matching hash covers them.
  *
  * Both replicas repeat their notes while they differ. The difference ends once a connected peer no
  * longer confirms it, because that peer has replayed its log with other code or has loaded a
@@ -20,8 +21,8 @@ import { replicasOf } from '../../consensus/raft/membership.ts'
 const KEPT_MAX = 10_000
 const NOTE_MAX = 2_000
 /**
- * How often a difference is confirmed, and after how long it expires without a confirmation, both
- * in ticks.
+ * How often failures are resent and a difference is confirmed, and after how long a difference
+ * expires without a confirmation, both in ticks.
  */
 const CONFIRM_TICKS = 4
 const EXPIRY_TICKS = 16
@@ -50,6 +51,11 @@ export class FailureCheck {
   #latest: Index = 0
   /** The index of the last failure that was sent to each peer. */
   readonly #told = new Map<Pid, Index>()
+  /** The index after which the next resent note to each peer begins. */
+  readonly #resendFrom = new Map<Pid, Index>()
+  /** The index of each peer's latest matching hash. Failures up to it are not resent. */
+  readonly #matched = new Map<Pid, Index>()
+  #ticks = 0
   /** Failures of peers at entries that this replica has not applied yet. */
   readonly #pending = new Map<Pid, readonly Index[]>()
   readonly #differing = new Map<Pid, Difference>()
@@ -68,6 +74,7 @@ export class FailureCheck {
    * earlier one.
    */
   onMatch(pid: Pid, index: Index): void {
+    this.#matched.set(pid, index)
     if (index >= (this.#differing.get(pid)?.index ?? Infinity)) this.#differing.delete(pid)
   }
 
@@ -94,16 +101,16 @@ export class FailureCheck {
   }
 
   tick(): void {
-    const { raft, link } = this.#replica
+    const { raft } = this.#replica
     for (const pid of [...this.#pending.keys()]) this.#compare(pid, [])
     for (const [pid, difference] of this.#differing) this.#confirm(pid, difference)
     if (this.#latest === 0) return
+    const isResendDue = ++this.#ticks % CONFIRM_TICKS === 0
     for (const pid of replicasOf(raft.log.membership)) {
-      const told = this.#told.get(pid) ?? 0
-      if (pid === raft.pid || told >= this.#latest) continue
-      const indexes = [...this.#failures.keys()].filter((index) => index > told).slice(0, NOTE_MAX)
-      const isSent = link.note(pid, { type: 'threw', indexes, isReply: false })
-      if (isSent) this.#told.set(pid, indexes.at(-1) ?? this.#latest)
+      if (pid === raft.pid) continue
+      if (isResendDue && !this.differs(pid)) this.#resend(pid)
+      const last = this.#send(pid, this.#told.get(pid) ?? 0).at(-1)
+      if (last !== undefined) this.#told.set(pid, last)
     }
   }
 
@@ -119,6 +126,19 @@ export class FailureCheck {
     else if (this.#failures.has(index)) this.#report(from, index)
   }
 
+  /** Sends a peer one note with the first failures after `from`. Returns the indexes that it sent. */
+  #send(pid: Pid, from: Index): readonly Index[] {
+    if (from >= this.#latest) return []
+    const indexes = [...this.#failures.keys()].filter((index) => index > from).slice(0, NOTE_MAX)
+    return this.#replica.link.note(pid, { type: 'threw', indexes, isReply: false }) ? indexes : []
+  }
+
+  /** Resends one note of failures, and starts over after the last one, which is not full. */
+  #resend(pid: Pid): void {
+    const from = Math.max(this.#resendFrom.get(pid) ?? 0, this.#matched.get(pid) ?? 0)
+    this.#resendFrom.set(pid, this.#send(pid, from)[NOTE_MAX - 1] ?? 0)
+  }
+
   #confirm(pid: Pid, difference: Difference): void {
     const { link } = this.#replica
     if (!link.reaches(pid)) return
@@ -131,7 +151,7 @@ export class FailureCheck {
   #compare(pid: Pid, more: readonly Index[]): void {
     const { link, updater } = this.#replica
     const applied = updater.isLoading ? 0 : updater.appliedIndex
-    const indexes = [...(this.#pending.get(pid) ?? []), ...more]
+    const indexes = [...new Set([...(this.#pending.get(pid) ?? []), ...more])]
     const later = indexes.filter((index) => index > applied).slice(0, KEPT_MAX)
     if (later.length > 0) this.#pending.set(pid, later)
     else this.#pending.delete(pid)
