@@ -1,4 +1,4 @@
-/** A callback in the wrong form causes one warning, and one in a right form causes none. */
+/** A callback in the wrong form is refused or causes one warning, and one in a right form causes none. */
 import * as t from 'io-ts'
 import { NEVER, type Observable, firstValueFrom as first, of, retry } from 'rxjs'
 import { describe, expect, it } from 'vitest'
@@ -21,8 +21,6 @@ async function warningsOfMachine(initial: Loose, apply: Loose, commands: unknown
 
 describe('an apply', () => {
   it.each<[string, Loose, Loose, unknown[]?]>([
-    ['a number', () => 0, (total, by) => total + by],
-    ['a string', () => '', (text, by) => text + by],
     [
       'an object',
       () => ({ total: 0, owner: null }),
@@ -78,15 +76,15 @@ describe('an apply', () => {
     const commandsAfter = (count: number) => [...Array(count).fill(0), 1]
     expect(
       await warningsOfMachine(
-        () => 0,
-        (total, by) => total + by,
+        COUNTER.initial,
+        ({ total }, by) => ({ total: total + by }),
         commandsAfter(99),
       ),
     ).toHaveLength(1)
     expect(
       await warningsOfMachine(
-        () => 0,
-        (total, by) => total + by,
+        COUNTER.initial,
+        ({ total }, by) => ({ total: total + by }),
         commandsAfter(100),
       ),
     ).toEqual([])
@@ -95,7 +93,7 @@ describe('an apply', () => {
   it('warns once for all replicas of a group in a process', async () => {
     const nodes = await openNodes(3)
     const warnings = collectWarnings()
-    const machine = { initial: () => 0, apply: (total: number, by: number) => total + by }
+    const machine = { initial: () => ({ total: 0 }), apply: ({ total }: { total: number }, by: number) => ({ total: total + by }) }
     const replicas = nodes.map((node) =>
       openReplica(node, {
         group: 'g',
@@ -110,21 +108,35 @@ describe('an apply', () => {
   })
 })
 
-it.each(['initial', 'apply', 'load'] as const)(
-  'an async %s causes one warning', { tags: 'slow' },
-  async (callback) => {
+describe('openReplica', () => {
+  const right: Record<string, Loose> = {
+    initial: () => ({}),
+    apply: () => 0,
+    save: () => [1, 2],
+    load: () => {},
+    migrate: () => {},
+    hash: () => 1,
+  }
+  const machineWith = (fields: object) => ({ ...right, ...fields }) as unknown as typeof COUNTER
+
+  it.each<[string, object]>([
+    ...Object.keys(right).map((name): [string, object] => [`machine.${name}: is an async function`, { [name]: async () => ({}) }]),
+    ['machine.save: is an async function', { async *save() {} }],
+    ['make it synchronous', { initial: () => Promise.resolve({}) }],
+    ...[0, '', false, 0n].map((state): [string, object] => ['change the state in place', { initial: () => state }]),
+    ...[0, 1.5, '2', NaN, null].map((version): [string, object] => ['machine.version: expected an integer', { version }]),
+  ])('refuses a machine with "%s" (%#), and opens nothing', async (problem, fields) => {
+    const [node] = await openNodes(1)
+    expect(() => replicaOn(node, machineWith(fields))).toThrow(
+      expect.objectContaining({ code: 'INVALID_ARGUMENT', message: expect.stringContaining(problem) }),
+    )
+    expect(() => replicaOn(node, COUNTER)).not.toThrow()
+  })
+
+  it('warns once of a load that returns a promise', { tags: 'slow' }, async () => {
     const [node] = await openNodes(1)
     const warnings = collectWarnings()
-    const right: Record<string, Loose> = {
-      initial: () => ({}),
-      apply: () => 0,
-      save: () => [1, 2],
-      load: () => {},
-    }
-    const machine = {
-      ...right,
-      [callback]: async () => right[callback]!(),
-    } as unknown as typeof COUNTER
+    const machine = machineWith({ load: () => Promise.resolve() })
     const folder = tempFolder()
     for (let start = 0; start < 2; start++) {
       const replica = openReplica(node, {
@@ -135,12 +147,12 @@ it.each(['initial', 'apply', 'load'] as const)(
         machine,
       })
       await first(replica.propose(1))
-      if (callback === 'load') await first(replica.snapshot())
+      await first(replica.snapshot())
       await replica.close()
     }
-    expect(warnings).toEqual([expect.stringContaining(`whose ${callback} returns a promise`)])
-  },
-)
+    expect(warnings).toEqual([expect.stringContaining('whose load returns a promise')])
+  })
+})
 
 describe.each<[string, (node: ClusterNode) => (job: Loose) => Observable<unknown>]>([
   ['onOneNode', (node) => (job) => onOneNode(node, 'job', job)],

@@ -46,6 +46,11 @@ export function isGenerator(value: unknown): value is Generator {
   return tagOf(value) === '[object Generator]'
 }
 
+/** Returns whether a value is an `async` function, or an `async` generator function. */
+export function isAsyncFunction(value: unknown): boolean {
+  return /^\[object Async\w*Function]$/.test(Object.prototype.toString.call(value))
+}
+
 /** Returns whether a value is a native promise. Other objects with a `then` method are not. */
 export function isPromise(value: unknown): value is Promise<unknown> {
   if (value instanceof Promise) return true

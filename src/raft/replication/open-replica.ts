@@ -33,8 +33,9 @@ import { mailboxOfGroup, servicesOf } from '../../common/ports/node-services.ts'
  * @returns a replica, which opens its storage in the background. If that fails, its `status` errors
  *   with a `ClusterError` such as `STORAGE_LOCKED` or `STORAGE_FOREIGN`
  * @throws ClusterError `INVALID_ARGUMENT` if an option is invalid, if `members` is empty, has
- *   duplicates or omits this node, or if the node already has an open replica of the group. In
- *   these cases nothing is written
+ *   duplicates or omits this node, if the machine has an `async` function, an invalid `version` or
+ *   a state such as a number, or if the node already has an open replica of the group. In these
+ *   cases nothing is written
  */
 export function openReplica<State, Command = unknown, Result = unknown>(
   mailbox: GroupMailbox,

@@ -6,7 +6,6 @@ import {
   A_PID,
   A_SCHEDULER,
   A_STRING,
-  checkArgument,
   checkOptions,
   countFrom,
   invalidArgument,
@@ -14,10 +13,11 @@ import {
   withMethods,
 } from '../../common/model/check-arguments.ts'
 import { BLOCK_FRAME, type MessageLimits, roomOf } from './members/message-budget.ts'
+import { checkMachine } from './state/check-machine.ts'
 import { RAFT_TUNING, type RaftTuning } from '../consensus/raft/tuning.ts'
 import { type Pid, textPidAdvice } from '../../common/model/pid.ts'
 import type { ReplicaOptions } from './replica.ts'
-import { TARGET_VERSIONS, declaredVersion } from './state/state-machine.ts'
+import { TARGET_VERSIONS } from './state/state-machine.ts'
 
 /**
  * The default number of heartbeats per election timeout. There are few, because each costs an idle
@@ -61,13 +61,7 @@ export function checkReplicaOptions<S, C, R>(
     const issue = `heartbeatMs: expected less than electionTimeoutMs (${electionTimeoutMs})`
     throw invalidArgument(call, [`${issue}, got ${heartbeatMs}`])
   }
-  const { save, load } = options.machine
-  if (typeof save !== typeof load) {
-    throw invalidArgument(call, ['machine: expected both save and load, or neither'])
-  }
-  if (options.machine.migrate !== undefined && declaredVersion(options.machine) !== undefined) {
-    checkArgument(call, 'machine.migrate', options.machine.migrate, A_FUNCTION)
-  }
+  checkMachine(call, options.machine)
   // Reject lone surrogates, because encoding would change the name that the other replicas see.
   if (/\p{Surrogate}/u.test(options.group)) {
     throw invalidArgument(call, ['group: expected well-formed Unicode'])
@@ -103,7 +97,7 @@ export function tuningOf<S, C, R>(
     heartbeatMs: options.heartbeatMs ?? electionTimeoutMs / HEARTBEATS,
     diskStallMs: options.diskStallMs ?? RAFT_TUNING.diskStallMs,
     leaseClockDrift: options.maxClockDrift,
-    version: declaredVersion(options.machine) ?? 1,
+    version: options.machine.version ?? 1,
     targetVersion: TARGET_VERSIONS.get(options.machine),
     appendBytesMax: Math.min(RAFT_TUNING.appendBytesMax, half),
     appendBlocksMax: Math.min(RAFT_TUNING.appendBlocksMax, Math.floor(blocks)),

@@ -17,6 +17,7 @@ import { type PendingCommand, type PendingOutcome, Proposals, type Propose } fro
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
+import { synchronousAdvice } from '../state/machine-form.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import type { CommandKeys } from './key-sequencer.ts'
@@ -257,7 +258,7 @@ class ProposedCommand<Command, Result> implements PendingCommand {
   settle(shared: PendingOutcome): void {
     const outcome =
       this.#isCopied && shared.type === 'applied'
-        ? { type: shared.type, applied: detached(shared.applied) }
+        ? { type: shared.type, applied: detached(shared.applied), isPromise: shared.isPromise }
         : shared
     this.#outcome = outcome
     const subscribers = this.#subscribers
@@ -267,13 +268,17 @@ class ProposedCommand<Command, Result> implements PendingCommand {
   }
 
   #emit(subscriber: Subscriber<Applied<Command, Result>>, outcome: PendingOutcome): void {
-    if (outcome.type === 'applied') {
+    if (outcome.type === 'applied' && !outcome.isPromise) {
       subscriber.next(outcome.applied as Applied<Command, Result>)
       subscriber.complete()
     } else subscriber.error(this.#errorOf(outcome))
   }
 
-  #errorOf(outcome: Exclude<PendingOutcome, { readonly type: 'applied' }>): unknown {
+  #errorOf(outcome: PendingOutcome): unknown {
+    if (outcome.type === 'applied') {
+      const problem = `the command was applied, but apply of "${this.#group}" returned a promise, which is never awaited`
+      return new ClusterError('COMMAND_FAILED', `${problem}: ${synchronousAdvice('apply')}`)
+    }
     if (outcome.type === 'refused') return outcome.error
     if (outcome.type === 'threw') {
       const { error } = outcome

@@ -22,6 +22,7 @@ export interface CommandsSetup<State, Command, Result>
   /** Whether the group has other members. */
   isShared(): boolean
   onThrew(index: Index, error: unknown): void
+  onRejected(index: Index, error: unknown): void
   onMissingFields(fields: readonly string[]): void
   onWrongForm(problem: string): void
 }
@@ -61,6 +62,7 @@ export class ReplicaCommands<State, Command, Result> {
         proposals.onCommand(header, outcome)
         this.relayed.onCommand(header, outcome)
       },
+      onRejected: setup.onRejected,
       onMissingFields: setup.onMissingFields,
       // Check only applications' machines. The machines in `BORROWING_MACHINES` are the library's
       // own.

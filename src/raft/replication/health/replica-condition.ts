@@ -175,6 +175,13 @@ export class ReplicaCondition {
     this.#warned.add(text)
   }
 
+  /** Warns that a promise that `apply` has returned was rejected. */
+  onRejected(index: number, message: string): void {
+    this.warn(
+      `has an apply whose promise for entry ${index} was rejected (${message}): make apply synchronous`,
+    )
+  }
+
   onMissingFields(fields: readonly string[]): void {
     const names = `${fields.slice(0, 10).join(', ')}${fields.length > 10 ? ', …' : ''}`
     const advice =

@@ -1,5 +1,5 @@
 /** Applies committed entries to the state machine, each command once. */
-import { isError } from '../../../common/base/built-ins.ts'
+import { isError, isPromise } from '../../../common/base/built-ins.ts'
 import { initialState, migrated, migrates, missingFields } from './state-shape.ts'
 import { type Membership, membershipOf, versionOf } from '../../consensus/raft/membership.ts'
 import { copyData } from './copy-data.ts'
@@ -8,7 +8,6 @@ import {
   type CommandPosition,
   LEAN_SAVES,
   type StateMachine,
-  declaredVersion,
 } from './state-machine.ts'
 import {
   COMMAND_OFFSET,
@@ -26,7 +25,12 @@ import type { MachineForm } from './machine-form.ts'
 
 /** What became of a command. */
 export type CommandOutcome<Command, Result> =
-  | { readonly type: 'applied'; readonly applied: Applied<Command, Result> }
+  | {
+      readonly type: 'applied'
+      readonly applied: Applied<Command, Result>
+      /** Whether `apply` returned a promise, which fails the command's `propose`. */
+      readonly isPromise?: boolean | undefined
+    }
   /** The state machine threw. */
   | { readonly type: 'threw'; readonly error: unknown }
   /**
@@ -47,9 +51,11 @@ export interface ApplyHandler<Command, Result> {
    * copy.
    */
   onCommand(header: CommandHeader, outcome: CommandOutcome<Command, Result>): void
+  /** Reports the rejection of a promise that `apply` has returned for the entry at `index`. */
+  readonly onRejected: (index: Index, error: unknown) => void
   /** Reports fields of the initial state that are missing after a snapshot or a version change. */
   onMissingFields?(fields: readonly string[]): void
-  /** Checks an application's machine for async callbacks and for a reducer-style `apply`. */
+  /** Checks an application's machine for returned promises and for a reducer-style `apply`. */
   readonly form?: MachineForm | undefined
 }
 
@@ -58,7 +64,8 @@ export interface ApplyHandler<Command, Result> {
  * it.
  */
 type Remembered =
-  { readonly position: CommandPosition; readonly result: unknown } | { readonly error: unknown }
+  | { readonly position: CommandPosition; readonly result?: unknown; readonly isPromise?: true }
+  | { readonly error: unknown }
 
 /** Where a command is in a block. */
 interface CommandBytes {
@@ -82,6 +89,7 @@ export const SILENT: ApplyHandler<unknown, unknown> = {
   onSession: () => undefined,
   onNewCommand: () => undefined,
   onCommand: () => undefined,
+  onRejected: () => undefined,
 }
 
 /**
@@ -116,10 +124,9 @@ export class Applier<State, Command, Result> {
     codec: Codec,
     handler: ApplyHandler<Command, Result>,
   ) {
-    this.#state = initialState(machine, declaredVersion(machine) ?? 1)
-    handler.form?.checkResult('initial', this.#state)
+    this.#state = initialState(machine, machine.version ?? 1)
     this.#machine = machine
-    this.#isVersioned = declaredVersion(machine) !== undefined
+    this.#isVersioned = machine.version !== undefined
     this.#codec = codec
     this.#handler = handler
   }
@@ -183,7 +190,8 @@ export class Applier<State, Command, Result> {
    * `finishLoading`.
    */
   startLoading(membership: Membership): void {
-    this.#loading = new Applier<State, Command, Result>(this.#machine, this.#codec, SILENT)
+    const handler = { ...SILENT, onRejected: this.#handler.onRejected }
+    this.#loading = new Applier<State, Command, Result>(this.#machine, this.#codec, handler)
     this.#loading.#adopt((this.#loadedMembership = membership), 0)
   }
 
@@ -276,16 +284,17 @@ export class Applier<State, Command, Result> {
   #run(position: CommandPosition, where: CommandBytes): CommandOutcome<Command, Result> {
     try {
       const command = this.#commandAt(where)
-      const { form } = this.#handler
-      const checkCommand = form?.watchCommand(this.#state, command)
+      const checkCommand = this.#handler.form?.watchCommand(this.#state, command)
       const returned = this.#machine.apply(this.#state, command, position)
-      form?.checkResult('apply', returned)
       checkCommand?.(returned)
       // Copy the result, because the session caches it and it may be part of the mutable state.
       const result = copyData(returned)
       const { index, term } = position
       // Avoid a spread: with added properties it takes 2 µs, more than the rest of a command.
-      return { type: 'applied', applied: { index, term, command, result } }
+      const applied = { index, term, command, result }
+      if (!isPromise(returned)) return { type: 'applied', applied }
+      returned.catch((error: unknown) => this.#handler.onRejected(index, error))
+      return { type: 'applied', applied, isPromise: true }
     } catch (error) {
       return { type: 'threw', error }
     }
@@ -293,9 +302,13 @@ export class Applier<State, Command, Result> {
 
   #recall(remembered: Remembered, where: CommandBytes): CommandOutcome<Command, Result> {
     if ('error' in remembered) return { type: 'threw', error: remembered.error }
-    const { position, result } = remembered
+    const { position, result, isPromise } = remembered
     const command = this.#commandAt(where)
-    return { type: 'applied', applied: { ...position, command, result: result as Result } }
+    return {
+      type: 'applied',
+      applied: { ...position, command, result: result as Result },
+      isPromise,
+    }
   }
 
   #commandAt({ bytes, start, end }: CommandBytes): Command {
@@ -307,7 +320,9 @@ function rememberedOf(outcome: CommandOutcome<unknown, unknown>): Remembered | u
   if (outcome.type === 'threw') return { error: outcome.error }
   if (outcome.type !== 'applied') return undefined
   const { index, term, result } = outcome.applied
-  return { position: { index, term }, result }
+  const position = { index, term }
+  // Leave a promise out, because a snapshot could not encode it.
+  return outcome.isPromise ? { position, isPromise: true } : { position, result }
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Detects two mistakes in a state machine: async callbacks, and an `apply` that returns the next
- * state as a reducer does. Both are detected from the returned values.
+ * Detects two mistakes in a running state machine: a callback that returns a promise although it is
+ * not declared `async`, and an `apply` that returns the next state as a reducer does.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { isDate, isMap, isPromise, isSet } from '../../../common/base/built-ins.ts'
@@ -14,7 +14,8 @@ const COMMANDS_MAX = 100
 /** The total number of values that a replica's checks may inspect, which takes about 50 ms. */
 const VALUES_MAX = 500_000
 
-const SYNCHRONOUS = {
+/** A synchronous example of each callback of a machine. */
+export const SYNCHRONOUS = {
   initial: 'initial: () => ({ total: 0 })',
   apply: 'apply: (state, by) => (state.total += by)',
   save: 'save: (map) => [...map]',
@@ -22,9 +23,16 @@ const SYNCHRONOUS = {
   migrate: 'migrate: (state) => ({ ...state, tags: [] })',
   hash: 'hash: (state) => state.total',
 }
-const IN_PLACE =
-  'its result only goes to the caller of propose, so change the state in place, as in ' +
+/** Advice for an `apply` that is written as a reducer. */
+export const IN_PLACE =
+  'the result of apply only goes to the caller of propose, so change the state in place, as in ' +
   `${SYNCHRONOUS.initial}, ${SYNCHRONOUS.apply}`
+
+/** Returns advice for a callback that is `async`, or returns a promise. */
+export function synchronousAdvice(callback: keyof typeof SYNCHRONOUS): string {
+  const example = SYNCHRONOUS[callback]
+  return `make it synchronous, as in ${example}, and await what it needs before openReplica or propose`
+}
 
 /** Checks the callbacks of one replica's state machine for mistakes. */
 export class MachineForm {
@@ -38,13 +46,12 @@ export class MachineForm {
     this.#warn = warn
   }
 
-  checkResult(callback: keyof typeof SYNCHRONOUS, result: unknown): void {
+  checkResult(callback: 'save' | 'load' | 'migrate' | 'hash', result: unknown): void {
     if (!isObject(result) || !isPromise(result) || this.#asyncCallbacks.has(callback)) return
     this.#asyncCallbacks.add(callback)
     this.#warn(
       `has a state machine whose ${callback} returns a promise, which is never awaited, so the ` +
-        `replicas may differ: remove async, as in ${SYNCHRONOUS[callback]}, and await ` +
-        'what it needs before openReplica or propose',
+        `replicas may differ: ${synchronousAdvice(callback)}`,
     )
   }
 
@@ -65,7 +72,7 @@ export class MachineForm {
       if (hasChanged) this.#commandsLeft = 0
       if (hasChanged || unlessThrown(() => isReduced(result)) !== true) return
       this.#commandsLeft = 0
-      const what = isObject(state) ? 'a changed copy of the state' : `a new ${typeof state}`
+      const what = 'a changed copy of the state'
       this.#warn(`has an apply that returns ${what}, while the state stays as it was: ${IN_PLACE}`)
     }
   }
@@ -102,11 +109,8 @@ function unlessThrown<T>(look: () => T): T | undefined {
 
 /** Returns whether a result has the type and the keys of the state, but other values. */
 function isNextState(result: unknown, state: unknown, partsOfCommand: () => unknown[]): boolean {
-  if (state === null || state === undefined || typeof result !== typeof state) return false
-  if (Object.is(result, state)) return false
-  if (!isObject(state)) return true
-  if (!isObject(result) || Object.getPrototypeOf(result) !== Object.getPrototypeOf(state))
-    return false
+  if (!isObject(state) || !isObject(result) || result === state) return false
+  if (Object.getPrototypeOf(result) !== Object.getPrototypeOf(state)) return false
   const [present, next] = [new Map(entriesOf(state)), new Map(entriesOf(result))]
   const fits = ([key, value]: Entry): boolean => next.has(key) && isAlike(value, next.get(key))
   if (![...present].every(fits)) return false

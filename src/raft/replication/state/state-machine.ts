@@ -4,7 +4,7 @@ import type { Index, Term } from '../../consensus/raft/raft-log.ts'
 /**
  * Defines a state and how commands change it. Every replica applies the same commands in the same
  * order, so `apply` must depend only on its arguments. It must not use clocks, random numbers or
- * I/O. All functions of a machine are synchronous.
+ * I/O. All functions of a machine are synchronous, and `openReplica` throws for an `async` one.
  *
  * ```ts
  * const counter: StateMachine<{ value: number }, number, number> = {
@@ -28,8 +28,10 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    */
   readonly version?: number | undefined
   /**
-   * Returns a new object for the state before the first command. If the machine has `migrate`, this
-   * function receives the version that the state must conform to.
+   * Returns a new object for the state before the first command, or `null` if the machine has no
+   * state. `openReplica` throws for a number, a string or a boolean, which `apply` cannot change in
+   * place. If the machine has `migrate`, this function receives the version that the state must
+   * conform to.
    */
   readonly initial: (version?: number) => State
   /**
@@ -46,6 +48,9 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    *
    * If `apply` throws, the error becomes the command's result on every replica. Changes made before
    * the throw are not rolled back, so validate a command before you change anything.
+   *
+   * If `apply` returns a promise, the command counts as applied, but its `propose` fails with
+   * `COMMAND_FAILED`. The promise is never awaited, and its rejection is reported as a warning.
    */
   readonly apply: (state: State, command: Command, position: CommandPosition) => Result
   /**
@@ -92,11 +97,6 @@ export interface CommandPosition {
 export interface Applied<Command = unknown, Result = unknown> extends CommandPosition {
   readonly command: Command
   readonly result: Result
-}
-
-/** Returns the version that a machine declares; undefined if it has no valid one. */
-export function declaredVersion({ version }: { readonly version?: unknown }): number | undefined {
-  return Number.isSafeInteger(version) && (version as number) >= 1 ? (version as number) : undefined
 }
 
 /** Machines that receive binaries as views of the log, because they copy whatever they keep. */

@@ -2,7 +2,7 @@
 import { isPlainObject } from '../../../common/base/built-ins.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
-import { type StateMachine, declaredVersion } from './state-machine.ts'
+import type { StateMachine } from './state-machine.ts'
 
 /**
  * The maximum depth at which to look for missing fields. Deeper objects are more likely data than
@@ -14,7 +14,7 @@ type Shaped<State> = Pick<StateMachine<State>, 'version' | 'initial' | 'migrate'
 
 /** Returns whether the shape of a machine's state depends on the version. */
 export function migrates<State>(machine: Shaped<State>): boolean {
-  return machine.migrate !== undefined && declaredVersion(machine) !== undefined
+  return machine.migrate !== undefined && machine.version !== undefined
 }
 
 /**
@@ -61,7 +61,7 @@ export function missingFields<State>(
   state: State,
   version: number,
 ): readonly string[] {
-  const depth = declaredVersion(machine) === undefined ? 1 : DEPTH_MAX
+  const depth = machine.version === undefined ? 1 : DEPTH_MAX
   return missingIn(state, initialState(machine, version), depth)
 }
 
