@@ -1,6 +1,6 @@
 /** `rx-cluster store`: reads and writes the store of a running cluster. */
 import { isError } from '../common/base/built-ins.ts'
-import { CommandError } from './errors.ts'
+import { CommandError, UsageError } from './errors.ts'
 import { compact } from './store/compact.ts'
 import { type StoreOptions, useNode, useStore, withStoreOptions } from './store/connection.ts'
 import { askStatus } from './store/ask-status.ts'
@@ -19,7 +19,6 @@ import { type MemberStatus, storeRequests } from '../raft/store/client/shared/st
 import { JOIN_HELP } from './join-target.ts'
 import { findJsonProblems } from '../node/config/json-problems.ts'
 import { escapeLines, escapeText, jsonLine } from '../common/base/escape-text.ts'
-import { paintLines } from './colors.ts'
 import { parseExactJson } from './parse-json.ts'
 import { locks } from './store/locks.ts'
 import { memberCommand } from './store/member.ts'
@@ -278,19 +277,20 @@ function printRevision({ revision }: { readonly revision: number }, { json }: St
   console.log(json === true ? jsonLine({ revision }) : `revision ${revision}`)
 }
 
-/** Parses a command-line value as JSON, falling back to a plain string. */
+/**
+ * Parses a command-line value as JSON, falling back to a plain string.
+ * @throws UsageError if the value begins as JSON does, but is malformed
+ */
 function valueOf(text: string): unknown {
   try {
     return fromJson(parseExactJson(text))
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
     // Allow for a leading single quote, which cmd.exe does not strip.
-    if (/^\s*(?:'?[{[]|")/.test(text)) {
-      const warning = 'Warning: the value looks like malformed JSON, so it is stored as a string'
-      const reason = findJsonProblems(text).syntaxError
-      console.error(paintLines(`${warning}: ${reason}`, process.stderr))
-    }
-    return text
+    if (!/^\s*(?:'?[{[]|")/.test(text)) return text
+    const reason = findJsonProblems(text).syntaxError ?? error.message
+    const advice = 'correct it, or write it as a JSON string, in double quotes, to store it as text'
+    throw new UsageError(`the value is malformed JSON (${reason}): ${advice}`)
   }
 }
 

@@ -223,11 +223,15 @@ describe('rx-cluster store', { timeout: 60_000 }, () => {
     expect((await store('get', 'esc\u009B')).out).toBe('a\n\u001B[2Jb')
   })
 
-  it('warns of broken JSON, and refuses an integer that it would round', async () => {
-    expect(await store('put', 'typo', '{everyMs:5000}')).toMatchObject({
-      code: 0,
-      err: expect.stringMatching(/^Warning: .*malformed JSON.*column 2/),
+  it('refuses broken JSON unless it is quoted, and an integer that it would round', async () => {
+    expect(await store('put', 'typo', '"{everyMs:5000}"')).toMatchObject({ code: 0, err: '' })
+    expect(await store('put', 'typo', '{everyMs:1}')).toMatchObject({
+      code: 2,
+      err: expect.stringMatching(/malformed JSON.*column 2.*double quotes/),
     })
+    for (const text of ['{"max":5', '[1,', '"open', `'{"max":5}'`]) {
+      expect(await store('put', 'typo', text)).toMatchObject({ code: 2 })
+    }
     expect(await store('put', 'typo', '1234567890123456789')).toMatchObject({
       code: 1,
       err: expect.stringContaining('$bigint'),
