@@ -222,7 +222,7 @@ tests:
         alertname: StoreNearlyFull
         exp_alerts:
           - exp_labels: { group: s, severity: warning }
-            exp_annotations: { summary: 'Store s is nearly full: delete keys or raise maxStoreBytes' }
+            exp_annotations: { summary: 'Store s is nearly full: delete keys, or raise its heap or maxStoreBytes' }
   - name: two stores in one heap
     interval: 1m
     input_series:
