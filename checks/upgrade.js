@@ -32,12 +32,21 @@ async function upgradeUnderTraffic(cluster, release, transport) {
   }
 }
 
-/** Kills the replicas in turn, and lets the release load the snapshots that this build has written. */
+/**
+ * Kills the replicas in turn, and lets the release load the snapshots that this build has written.
+ * The mixed group stays at store version 3 until this build leads it.
+ */
 async function upgradeAndReturn(/** @type {StoreCluster} */ cluster, /** @type {string} */ release) {
   await cluster.open(release)
-  for (const pid of REPLICAS) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
+  await cluster.lead(3)
+  await cluster.restart(1, THIS_BUILD, 'SIGKILL')
+  await cluster.agree(3)
+  await cluster.lead(1)
+  await cluster.agree(4)
+  for (const pid of [2, 3]) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
   for (const pid of REPLICAS) await cluster.ask(pid, 'snapshot')
   for (const pid of REPLICAS) await cluster.restart(pid, release)
+  await cluster.agree(4)
 }
 
 /** @typedef {(check: import('./steps.js').Check, release: string, folder: string) => Promise<string>} Upgrade */
@@ -83,7 +92,8 @@ const USAGE = `Usage: npm run -s check:upgrade -- [options]
 
 Builds ${PREVIOUS_RELEASE} from the git history. Moves three store processes and a client from it to this
 build, one at a time, under writes and with keys, and rolls them back. No acknowledged write may be
-lost, and no watch may have a gap.
+lost, and no watch may have a gap. Both builds must agree on the store's hash before and after its
+move to version 4.
 
 This runs on ZeroMQ, TLS and NATS. No process may report a malformed packet or message, or an older
 release. On ZeroMQ and TLS, every pair of replicas also exchanges requests, refusals, streams, topics,

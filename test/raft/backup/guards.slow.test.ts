@@ -35,14 +35,13 @@ it('keeps a file that is newer or of another group, and replaces an older one', 
   for (const value of [1, 2]) {
     await first(source.put('key', value))
     await backupStore(source, file)
+    if (value === 1) cpSync(path('a/1'), path('older'), { recursive: true, filter: (name) => !name.includes('.lock') })
   }
   expect(kept()).toEqual([])
   const newer = readFileSync(file, 'utf8')
   await source.close()
 
-  const refounded = store('a', { storage: fileStorage(path('empty')) }, 2)
-  await first(refounded.put('key', 3))
-  await backupStore(refounded, file)
+  await backupStore(store('a', { storage: fileStorage(path('older')) }), file)
   expect(readFileSync(path('file.2.kept'), 'utf8')).toBe(newer)
   expect(warned()).toContain('is newer than this backup')
 

@@ -103,7 +103,8 @@ it('keeps the backups of the nightly job while the store is down or empty', asyn
     readdirSync(cwd).flatMap((name) => (name.startsWith('store.jsonl') ? [readFileSync(join(cwd, name))] : []))
   await sh(job)
   const saved = backups()
-  expect(saved).toHaveLength(2)
+  // The backup, its compressed copy, and the kept backup of the former group.
+  expect(saved).toHaveLength(3)
   await kill(...MEMBERS)
   await expect(sh(job)).rejects.toMatchObject(refusal('--local'))
   await sh('mv data data.kept')

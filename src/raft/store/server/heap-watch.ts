@@ -74,10 +74,10 @@ export class HeapWatch {
     const isOfLeases = state.leaseHeapBytes > state.heapBytes / 2
     const cause = isOfLeases ? `${state.leases.size} leases and its entries` : 'entries'
     this.#warn(
-      `its ${cause} take ${100 * WARNING_SHARE}% of a heap of ${limitMib} MiB. At twice that size ` +
-        'this replica can run out of memory, and without maxStoreBytes the store is full at ' +
-        `${100 * FULL_SHARE}% of its leader's heap: give each replica more memory and a larger ` +
-        `--max-old-space-size, or ${isOfLeases ? FEWER_LEASES : FEWER_ENTRIES}`,
+      `its ${cause} take ${100 * WARNING_SHARE}% of a heap of ${limitMib} MiB, and at twice that ` +
+        'size this replica can run out of memory: give each replica more memory and a larger ' +
+        `--max-old-space-size, or ${isOfLeases ? FEWER_LEASES : FEWER_ENTRIES}. Without ` +
+        `maxStoreBytes, the store is full at ${100 * FULL_SHARE}% of its leader's heap`,
     )
   }
 
