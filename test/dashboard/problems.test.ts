@@ -127,6 +127,7 @@ it.each([
     'has a folder from a different group',
   ],
   [replica({ store: { bytes: 98, maxBytes: 100 } }), 'The store “g” has reached 98% of its size limit'],
+  [replica({ store: { bytes: 0, maxBytes: 0 } }), 'The store “g” has reached 100% of its size limit'],
   [replica({ state: 'cut-off', role: 'follower' }), 'The group “g” has no leader'],
   [replica({ warnings: [{ type: 'snapshot-failed' }] }), 'cannot save a snapshot'],
   [

@@ -115,7 +115,9 @@ export function diagnose(survey: Survey): Finding[] {
     fullAgeMs,
   } = leader?.store ?? nodes.find(({ store }) => store)?.store ?? {}
   if (bytes >= NEARLY_FULL * maxBytes) {
-    const detail = { cause: 'store-full', percent: Math.floor((100 * bytes) / maxBytes) } as const
+    // The limit is 0 if leases alone have filled the store.
+    const percent = maxBytes === 0 ? 100 : Math.floor((100 * bytes) / maxBytes)
+    const detail = { cause: 'store-full', percent } as const
     findings.push({ type: 'store-full', ageMs: fullAgeMs, detail })
   }
   const ofFolders = foreign.map(({ pid, stateAgeMs }): Finding => {

@@ -1,5 +1,6 @@
 /** Recognizes the keys that an earlier restore of the same backup has left in a store. */
 import { ClusterError } from '../../common/model/cluster-error.ts'
+import { systemDate } from '../../common/runtime/system.ts'
 import type { StoreRecord } from '../store/state/store-record.ts'
 import { readBackup } from './backup-file.ts'
 import type { StoreLink } from './store-link.ts'
@@ -12,14 +13,17 @@ import type { VerifiedBackup } from './verified-backup.ts'
  */
 export async function checkEarlierRestore(
   link: StoreLink,
-  { file, path, header, counts }: VerifiedBackup,
+  { file, path, header }: VerifiedBackup,
 ): Promise<boolean> {
   const records = recordsOf(link)
   let { value: record } = await records.next()
-  let permanent = 0
+  let [isCommitted, lacksKeys] = [false, false]
   // The store and the backup both list their keys in order.
   await readBackup(file, path, async ({ key, data, expiresAtMs }) => {
-    if (record === undefined || record.key > key) return
+    if (record === undefined || record.key > key) {
+      lacksKeys ||= expiresAtMs === undefined || expiresAtMs > systemDate().getTime()
+      return
+    }
     const { value = '', lease, revision } = record
     const stored = typeof value === 'string' ? Buffer.from(value, 'latin1') : value
     const isSame =
@@ -27,11 +31,11 @@ export async function checkEarlierRestore(
       Buffer.compare(stored, data) === 0 &&
       (lease === undefined) === (expiresAtMs === undefined)
     if (!isSame || revision <= header.revision) throw notEmptyError()
-    if (lease === undefined) permanent++
+    isCommitted ||= lease === undefined
     record = (await records.next()).value
   })
-  if (record !== undefined || (permanent > 0 && permanent < counts.permanent)) throw notEmptyError()
-  return permanent > 0
+  if (record !== undefined || (isCommitted && lacksKeys)) throw notEmptyError()
+  return isCommitted
 }
 
 async function* recordsOf(link: StoreLink): AsyncGenerator<StoreRecord, undefined> {

@@ -20,6 +20,12 @@ const REVOKE_MS = 1_000
 /** How many commands a restore waits for the leader to lift the limit of a full store. */
 const LIFT_COMMANDS = 5
 
+/**
+ * Keys that expire within such a span share a lease, because each lease takes heap. The lease is
+ * requested up to the span's start, since it lasts at least this much longer: see `leases.ts`.
+ */
+const LEASE_SPAN_MS = 500
+
 /** The commands of one restore. See `staged-restore.ts`. */
 export class RestoreCommands {
   /** Whether keys may have become visible before the commit. */
@@ -27,7 +33,7 @@ export class RestoreCommands {
   readonly #link: StoreLink
   /** The lease of the staged restore. */
   #lease: LeaseId = 0
-  /** The leases of the expiring keys, by `expiresAtMs`. */
+  /** The leases of the expiring keys, by the result of `spanOf`. */
   readonly #leases = new Map<number, LeaseId>()
 
   constructor(link: StoreLink) {
@@ -78,13 +84,13 @@ export class RestoreCommands {
       const times = live.map(({ expiresAtMs = 0 }) => expiresAtMs)
       await Promise.all([this.grant(times), this.stage([])])
       const then = live.map(({ key, data, expiresAtMs = 0 }) => {
-        const lease = this.#leases.get(expiresAtMs)
+        const lease = this.#leases.get(spanOf(expiresAtMs))
         return { type: 'put', key, data, bytes: data.length, lease } as const
       })
       this.hasWritten = true
       const result = await this.#send({ type: 'transact', if: [], then, else: [], isRestore: true })
       if (result.outcome !== 'no-lease') return void checkStaged(result)
-      for (const time of times) this.#leases.delete(time)
+      for (const time of times) this.#leases.delete(spanOf(time))
       attemptMs = systemDate().getTime() - startMs
     }
   }
@@ -92,7 +98,7 @@ export class RestoreCommands {
   /** Obtains a lease that ends at each of these times, unless there is one. */
   async grant(times: readonly number[]): Promise<void> {
     const { access } = this.#link
-    const missing = [...new Set(times)].filter((time) => !this.#leases.has(time))
+    const missing = [...new Set(times.map(spanOf))].filter((time) => !this.#leases.has(time))
     if (missing.length === 0) return
     const nowMs = systemDate().getTime()
     const grants = missing.map((time) => {
@@ -115,6 +121,10 @@ export class RestoreCommands {
     const { result } = await this.#link.answer(this.#link.access.upkeep(command), { isAbortable })
     return result as TransactResult
   }
+}
+
+function spanOf(expiresAtMs: number): number {
+  return expiresAtMs - (expiresAtMs % LEASE_SPAN_MS)
 }
 
 /** Returns the revision after a command, or throws if the command has ended the restore. */

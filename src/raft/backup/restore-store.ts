@@ -100,11 +100,15 @@ async function prepare(
   backup: VerifiedBackup,
   isBehind: boolean,
 ): Promise<void> {
-  const { header, counts, bytes, lastExpiryMs } = backup
+  const { header, counts, bytes, lastExpiryMs, commandBytes } = backup
   const floor = floorAbove(header.revision, link.access.warn)
   const usage = await commands.begin(floor, bytes)
   const expiring = counts.marker + counts.expiring
   if (expiring === 0) return
+  if (commandBytes > link.access.commandBytesMax) {
+    const what = `a key of the backup needs a command of ${commandBytes} bytes`
+    throw new ClusterError('RESTORE_FAILED', `${what}: raise maxMessageBytes`)
+  }
   await commands.grant([lastExpiryMs])
   if (usage === undefined || usage.bytes + bytes > usage.maxBytes) {
     // Stage all keys as a trial, because only the store knows the size of those that they replace.

@@ -28,6 +28,8 @@ export interface VerifiedBackup {
   readonly bytes: number
   /** The latest `expiresAtMs`, or 0. */
   readonly lastExpiryMs: number
+  /** The size of the command that writes the largest expiring key. */
+  readonly commandBytes: number
 }
 
 /** @throws ClusterError `BACKUP_INVALID` */
@@ -38,16 +40,19 @@ export async function verifyBackup(
 ): Promise<VerifiedBackup> {
   const atMs = systemDate().getTime()
   const counts = { permanent: 0, marker: 0, expiring: 0, expired: 0 }
-  let [keys, bytes, lastExpiryMs] = [0, 0, 0]
+  let [keys, bytes, lastExpiryMs, commandBytes] = [0, 0, 0, 0]
   const header = await readBackup(file, path, (saved, { keys: total }) => {
     const kind = kindOf(saved, atMs)
     counts[kind]++
     if (kind !== 'expired') bytes += SAVED_KEY_BYTES + saved.key.length + saved.data.length
-    lastExpiryMs = Math.max(lastExpiryMs, saved.expiresAtMs ?? 0)
+    if (kind === 'marker' || kind === 'expiring') {
+      lastExpiryMs = Math.max(lastExpiryMs, saved.expiresAtMs ?? 0)
+      commandBytes = Math.max(commandBytes, sizeOf(saved) + OVERHEAD_BYTES)
+    }
     if (++keys % BATCH.keys === 0 || keys === total)
       link.report({ phase: 'verifying', keys, total })
   })
-  return { file, path, header, atMs, counts, bytes, lastExpiryMs }
+  return { file, path, header, atMs, counts, bytes, lastExpiryMs, commandBytes }
 }
 
 /**
@@ -73,7 +78,7 @@ export async function sendBatches(
   }
   const again = await readBackup(file, path, (saved) => {
     const isWanted = kindOf(saved, atMs) === kind
-    const size = isWanted ? Buffer.byteLength(saved.key) + saved.data.length + OVERHEAD_BYTES : 0
+    const size = isWanted ? sizeOf(saved) : 0
     const isFull = batch.length === BATCH.keys || bytes + size > bytesMax
     const full = isFull || ++lines === BATCH_LINES ? batch : undefined
     if (full !== undefined) [batch, bytes, lines] = [[], 0, 0]
@@ -85,6 +90,10 @@ export async function sendBatches(
     throw invalidBackup(`${path} has changed since it was verified`)
   await flush(batch)
   await sent
+}
+
+function sizeOf({ key, data }: SavedKey): number {
+  return Buffer.byteLength(key) + data.length + OVERHEAD_BYTES
 }
 
 function kindOf({ key, expiresAtMs }: SavedKey, nowMs: number): KeyKind {

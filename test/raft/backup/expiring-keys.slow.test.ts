@@ -153,13 +153,15 @@ describe('a restore that is interrupted', () => {
   })
 
   it('is not mistaken for the store that was saved, or for one that has since lost a key', async () => {
-    const { file, source, target } = await saved(3)
+    const { file, source, store } = await saved(3)
     await source.put('other', 1)
     await backupStore(source, file)
-    await restoreStore(target, file)
-    for (const store of [source, target]) {
-      await store.delete('stock')
-      await expect(restoreStore(store, file)).rejects.toThrow('not empty')
+    await expect(restoreStore(source, file)).rejects.toThrow('not empty')
+    for (const key of ['stock', 'sessions/1']) {
+      const target = store(key.replace('/', '-'))
+      await restoreStore(target, file)
+      await target.delete(key)
+      await expect(restoreStore(target, file)).rejects.toThrow('not empty')
     }
   })
 })
@@ -171,6 +173,22 @@ it.each([
   const { file, target, remote } = await saved(2_500, limits)
   await expect(restoreStore(remote, file)).rejects.toMatchObject(error)
   expect(await first(target.watchAll(''))).toEqual({ type: 'state', entries: [], revision: 0 })
+})
+
+it('a restore writes nothing if an expiring key does not fit into a message', async () => {
+  const { source, file } = await saved(3)
+  await source.put('large', 'x'.repeat(20_000), { ttlMs: DAY_MS })
+  await backupStore(source, file)
+  const { store, client } = await localGroup({ maxMessageBytes: 8_192 })
+  const target = store('b')
+  await expect(restoreStore(client('b'), file)).rejects.toMatchObject(failure('RESTORE_FAILED', 'raise maxMessageBytes'))
+  expect(await target.list('')).toEqual([])
+})
+
+it('restored keys that expire at almost the same time share a lease', async () => {
+  const { file, target } = await saved(1_000)
+  await restoreStore(target, file)
+  expect(new Set((await target.list('')).map(({ lease }) => lease)).size).toBeLessThan(200)
 })
 
 it('a restore counts the keys that it replaces only once', async () => {

@@ -56,7 +56,11 @@ function refusingConverted(
     }
     const twice = changes.find(({ field, id }) => (surplus.get(field) ?? 0) > 0 && outputs.has(id))
     if (twice === undefined) return again
-    return { issues: [`${['value', ...twice.path].join('.')}: ${TWICE}: return its stored form`] }
+    return {
+      issues: [
+        `${['value', ...twice.path].join('.')}: ${TWICE}: return its stored form, or use put`,
+      ],
+    }
   }
 }
 

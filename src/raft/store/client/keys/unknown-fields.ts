@@ -4,11 +4,18 @@
  *
  * A schema also drops the fields that it reads, as when it renames one. Such a field must stay out,
  * or its old value could override the update at the next read. A dropped field therefore counts as
- * unknown only if the schema decodes the value alike without it.
+ * unknown only if the schema decodes the value alike without it, and with another value in it.
  */
 import { isPlainObject } from '../../../../common/base/built-ins.ts'
 import type { Decode } from '../../../../common/handlers/decode-with.ts'
-import { ABSENT, type Difference, differencesOf } from './value-differences.ts'
+import { originsOf } from './item-origins.ts'
+import { ABSENT, differencesOf } from './value-differences.ts'
+
+/**
+ * How many names are tested one by one. A schema that reads a dropped field and drops more than
+ * these is filtering a record.
+ */
+const NAMES_MAX = 100
 
 /** A field of an object in the stored value. */
 interface Field {
@@ -25,19 +32,19 @@ export function withUnknownFields(
   const dropped: Field[] = []
   const whole = merged(stored, decoded, (field) => dropped.push(field) > 0)
   if (dropped.length === 0) return decoded
-  const changesWithout = (fields: readonly Field[]): string[] => {
-    const result = decode(without(stored, byOwner(fields)))
+  const changesWith = (fields: readonly Field[], replacement: unknown): string[] => {
+    const result = decode(replaced(stored, byOwner(fields), replacement))
     const value = 'value' in result ? result.value : ABSENT
     return differencesOf(decoded, value).map(({ path }) => path.join())
   }
   const areUnknown = (fields: readonly Field[]): boolean => {
-    const changes = changesWithout(fields)
+    const changes = [ABSENT, { isProbe: true }].flatMap((one) => changesWith(fields, one))
     // Ignore the parts that differ at every decoding, such as a default that is the current time.
-    const varying = new Set(changes.length === 0 ? [] : changesWithout([]))
+    const varying = new Set(changes.length === 0 ? [] : changesWith([], ABSENT))
     return changes.every((path) => varying.has(path))
   }
   if (areUnknown(dropped)) return whole
-  const names = [...new Set(dropped.map(({ name }) => name))]
+  const names = [...new Set(dropped.map(({ name }) => name))].slice(0, NAMES_MAX)
   const groups = names.map((one) => dropped.filter(({ name }) => name === one))
   const unknown = byOwner(groups.filter(areUnknown).flat())
   return merged(stored, decoded, ({ owner, name }) => unknown.get(owner)?.has(name) === true)
@@ -46,8 +53,8 @@ export function withUnknownFields(
 /** Copies the decoded value, and adds each dropped field that `isKept` accepts. */
 function merged(stored: unknown, decoded: unknown, isKept: (field: Field) => boolean): unknown {
   if (Array.isArray(stored) && Array.isArray(decoded)) {
-    const left: unknown[] = [...stored]
-    return decoded.map((item) => merged(takeOrigin(left, item), item, isKept))
+    const origins = originsOf(stored, decoded)
+    return decoded.map((item, at) => merged(origins[at], item, isKept))
   }
   if (!isPlainObject(stored) || !isPlainObject(decoded)) return decoded
   const dropped = Object.entries(stored).filter(
@@ -60,29 +67,20 @@ function merged(stored: unknown, decoded: unknown, isKept: (field: Field) => boo
   return Object.fromEntries([...parts, ...dropped])
 }
 
-/**
- * Removes and returns the stored item from which a decoded item comes. That is the first of the
- * most similar items, because a schema may sort or filter an array.
- */
-function takeOrigin(items: unknown[], item: unknown): unknown {
-  if (typeof item !== 'object') return undefined
-  // A part that has another type was converted, which does not tell the items apart.
-  const isOther = ({ before, after }: Difference): boolean => typeof before === typeof after
-  let [best, fewest] = [0, Infinity]
-  for (let at = 0; at < items.length && fewest > 0; at++) {
-    if (typeof items[at] !== 'object') continue
-    const count = differencesOf(items[at], item).filter(isOther).length
-    if (count < fewest) [best, fewest] = [at, count]
-  }
-  return items.splice(best, 1)[0]
-}
-
-/** Copies a stored value without some fields. A schema may modify what it is given. */
-function without(value: unknown, fields: ReadonlyMap<object, ReadonlySet<string>>): unknown {
-  if (Array.isArray(value)) return value.map((item) => without(item, fields))
+/** Copies a stored value, and replaces some fields, or removes them if `replacement` is `ABSENT`. */
+function replaced(
+  value: unknown,
+  fields: ReadonlyMap<object, ReadonlySet<string>>,
+  replacement: unknown,
+): unknown {
+  if (Array.isArray(value)) return value.map((item) => replaced(item, fields, replacement))
   if (!isPlainObject(value)) return value
-  const kept = Object.entries(value).filter(([name]) => fields.get(value)?.has(name) !== true)
-  return Object.fromEntries(kept.map(([name, part]) => [name, without(part, fields)]))
+  const names = fields.get(value)
+  const entries = Object.entries(value).map(([name, part]) => [
+    name,
+    names?.has(name) ? replacement : replaced(part, fields, replacement),
+  ])
+  return Object.fromEntries(entries.filter(([, part]) => part !== ABSENT))
 }
 
 function byOwner(fields: readonly Field[]): Map<object, Set<string>> {

@@ -91,6 +91,8 @@ interface CheckedWrite {
 
 /** The encoded form of each write that `preparePut` has returned. */
 const PREPARED = new WeakMap<TransactionWrite, CheckedWrite>()
+/** Marks such a write, and its copies. A copy is unchecked, and has its view's prefix already. */
+const IS_PREPARED = Symbol('prepared')
 
 /** The settings needed to build a command. */
 export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
@@ -151,13 +153,22 @@ export function prepareWrite(
   setup: WriteSetup,
 ): TransactionWrite<never> {
   const checked = checkedWrite('preparePut', write, setup)
-  const prepared = Object.freeze({ ...write, put: checked.write.key })
+  const put = checked.write.key
+  const prepared = Object.freeze({
+    ...write,
+    put,
+    value: write.value as never,
+    [IS_PREPARED]: true,
+  })
   PREPARED.set(prepared, checked)
-  return prepared as TransactionWrite<never>
+  return prepared
 }
 
 function checkedWrite(call: string, write: TransactionWrite, setup: WriteSetup): CheckedWrite {
   checkWriteOptions(call, 'write', write, ['put', 'value', 'lease', 'ttlMs', 'delete'])
+  if (IS_PREPARED in write) {
+    throw invalidArgument(call, ['write: expected the result of preparePut, got a copy of it'])
+  }
   if ('delete' in write) {
     if ('put' in write && write.put !== undefined) {
       throw invalidArgument(call, ['write: expected put or delete, got both'])

@@ -48,6 +48,7 @@ it('refuses a wrong value, key or option at once', () =>
     expectTypeOf(counts.preparePut).parameter(1).toEqualTypeOf<string>()
     // @ts-expect-error -- the state is misspelt
     expect(() => tasks.preparePut('7', { state: 'queud' })).toThrow('preparePut: value.state')
+    expect(() => tasks.transact({ then: [{ ...counts.preparePut('a', '1') }] })).toThrow('got a copy')
     expect(() => counts.preparePut('k'.repeat(1_024), '1')).toThrow('preparePut: key')
     expect(() => counts.preparePut('a', '1', { ttlMs: 0 })).toThrow('preparePut: ttlMs')
     expect(() => counts.preparePut('a', '1', { ifRevision: 0 } as never)).toThrow('ifRevision: unknown option')
