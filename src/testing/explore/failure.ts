@@ -1,14 +1,19 @@
 /**
- * Builds the failure that `explore` returns: the shrunk plan, its diagram, and the call that
+ * Builds the failure that `explore` reports: the shrunk plan, its diagram, and the call that
  * replays it.
  */
-import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
+import { escapeText } from '../../common/base/escape-text.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
 import { type Runs, finishNow } from './shared/runs.ts'
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
-import { SimulationError, violationText } from '../simulation/checks/simulation-error.ts'
+import {
+  SimulationError,
+  adviceOf,
+  violationText,
+  withMessage,
+} from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
 import { EVERY_CALL_ANSWERED } from '../log-checks/answers-every-call.ts'
 import { commandsAdvice } from './search/check-repeatable.ts'
@@ -127,14 +132,9 @@ export function* failureAt(
     (plan.delay === undefined ? '' : `; every path has a delay of ${renderDelay(plan.delay)}`) +
     (shrunk.isOutOfTime ? '; shrinking ran out of time' : '') +
     (shrunk.error === undefined ? '' : `; shrinking stopped at ${shrunk.error}`)
-  const { mistake } = firstRun
   const text = [
     violationText(violation),
-    ...(mistake
-      ? [
-          `${escapeText(mistake.remedy)}. To accept it, set strict: { allow: [${jsonLine(mistake.name)}] }.`,
-        ]
-      : []),
+    ...(run.warning === undefined ? [] : [adviceOf(run.warning)]),
     escapeText(summary),
     ...(shrunk.spentBudget === undefined ? [] : [budgetAdvice(shrunk.spentBudget)]),
     '',
@@ -310,12 +310,16 @@ export function withDrawings(
   return error
 }
 
-/** Returns the error that `explore` throws for a failure. Its message is the failure's text. */
-export function errorOf(failure: ExploreFailure): SimulationError {
+/** Returns the error that `explore` throws. Its message has the failure's text and the report. */
+export function errorOf(failure: ExploreFailure, report: string): SimulationError {
+  const text = `${failure}`
+  const parts = [
+    text,
+    ...(text.includes(report) ? [] : [report]),
+    'To get the failure as a result, pass throwOnFailure: false.',
+  ]
   const error = new SimulationError(failure.violation, failure.seed)
-  error.stack = `${error.stack}`.replace(error.message, () => `${failure}`)
-  error.message = `${failure}`
-  return withDrawings(error, failure)
+  return withDrawings(withMessage(error, parts.join('\n\n')), failure)
 }
 
 function formatReplayCall(plan: Plan, { async }: Scenario): string {

@@ -1,10 +1,12 @@
 /** `replay`: reruns the plan of a failure, and reports if the plan no longer fits its scenario. */
 import { invalidArgument } from '../../common/model/check-arguments.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
-import { SimulationError } from '../simulation/checks/simulation-error.ts'
+import { SimulationError, withAdvice } from '../simulation/checks/simulation-error.ts'
 import type { ExploreWarning } from '../simulation/run-stats/counts.ts'
+import { allowedBy } from '../simulation/run-stats/run-stats.ts'
 import { drawingsOf, withDrawings } from './failure.ts'
-import { type PlanOutcome, type PlanRun, allowedBy, planRun } from './run/run-plan.ts'
+import { type PlanOutcome, type PlanRun, planRun } from './run/run-plan.ts'
 import type { Scenario } from './scenario.ts'
 import { checkNames } from './search/check-names.ts'
 import { checkPlan, checkScenario } from './search/check-scenario.ts'
@@ -13,14 +15,15 @@ import { type Runs, finish, finishNow } from './shared/runs.ts'
 import { listLines } from './summary/explore-report.ts'
 
 /**
- * Replays the plan of a failure. If it passes although its commands were lost, or although it names
- * a method or a command that the scenario no longer has, the process gets a warning.
+ * Replays the plan of a failure. It also fails if the plan no longer tests its bug: its commands are
+ * lost, or it names a method or a command that the scenario no longer has. With `strict: false` in
+ * the scenario, that is only a process warning.
  *
  * @param line the quoted text in `failure.replay`
  * @param scenario the scenario in which the failure was found
  * @returns the run if every check holds, which means that the bug is fixed
  * @throws SimulationError, with `marbles` and `toHtml`, if a check does not hold; ClusterError
- *   `PLAN_INVALID` if the line is not a plan, or `FAULT_INVALID` if a fault refers to a message or
+ *   `CHECK_FAILED` if the plan no longer tests its bug, `PLAN_INVALID` if the line is not a plan, or `FAULT_INVALID` if a fault refers to a message or
  *   a fake that the scenario does not have
  */
 export function replay(line: string, scenario: Scenario): PlanRun
@@ -60,14 +63,18 @@ function* replayed(call: string, line: string, scenario: Scenario): Runs<PlanRun
   const run = yield* planRun(scenario, plan, { keepTrace: true, isReplay: true })
   const { violation, cause, trace, events, faults } = run
   if (violation !== undefined) {
-    const error = new SimulationError(violation, plan.seed, cause)
+    const error = withAdvice(new SimulationError(violation, plan.seed, cause), run.warning)
     throw withDrawings(error, yield* drawingsOf(scenario, run, violation))
   }
   const misfits = [...lostCommandsIn(run), ...(yield* checkNames(scenario, run))].filter(
-    ({ name }) => !allowedBy(scenario).includes(name),
+    ({ name }) => !allowedBy(scenario.strict).includes(name),
   )
   const title = `${call}: the line of seed ${plan.seed} passes, but may no longer test its bug`
-  if (misfits.length > 0) systemEnvironment.warn?.(listLines(title, misfits).join('\n'))
+  if (misfits.length > 0) {
+    const text = listLines(title, misfits).join('\n')
+    if (scenario.strict !== false) throw new ClusterError('CHECK_FAILED', text)
+    systemEnvironment.warn?.(text)
+  }
   return { plan, violation, trace, events, faults }
 }
 

@@ -123,10 +123,10 @@ export function compareMarbleTest(
  * @param text the contents of the file
  * @param path the file name to use in error messages
  * @param commands the known commands
- * @param options `throwOnFailure` throws the differences, so that a test cannot overlook them
+ * @param options `throwOnFailure: false` returns the differences instead of throwing them
  * @returns a comparison for each test; a passing one has no `difference`
- * @throws MarbleTestError if a test cannot be parsed or run; with `throwOnFailure`, ClusterError
- *   `CHECK_FAILED` if any differs
+ * @throws MarbleTestError if a test cannot be parsed or run; ClusterError `CHECK_FAILED` if any
+ *   differs
  */
 export function runMarbleTests(
   text: string,
@@ -140,8 +140,9 @@ export function runMarbleTests(
   const failures = results.flatMap(({ located: { test, range }, difference }) =>
     difference ? `${path}:${range.firstLine}: ${escapeText(test.title)}\n${difference}` : [],
   )
-  if (options.throwOnFailure !== true || failures.length === 0) return results
-  throw new ClusterError('CHECK_FAILED', failures.join('\n\n'))
+  if (options.throwOnFailure === false || failures.length === 0) return results
+  const wayOut = 'To get the differences as a result, pass { throwOnFailure: false }.'
+  throw new ClusterError('CHECK_FAILED', [...failures, wayOut].join('\n\n'))
 }
 
 /**

@@ -12,6 +12,7 @@ import {
 import type { Pid } from '../../common/model/pid.ts'
 import type { SimulationOptions } from './world.ts'
 import { conditionsProblem } from './faults/check-fault.ts'
+import { isRecord } from '../../node/config/strict-object.ts'
 import { limitIssues } from '../../node/config/decode-limits.ts'
 
 /** Pids in a simulation are below 2^20, so that a pair of pids fits into one numeric key. */
@@ -28,6 +29,17 @@ export const A_SEED: Rule = integerFrom({
   min: Number.MIN_SAFE_INTEGER,
   max: Number.MAX_SAFE_INTEGER,
 })
+
+/** The validation rule for the option `strict`. */
+export const STRICT: Rule = {
+  expected: "true, false, or the names of accepted warnings, as in { allow: ['no output'] }",
+  accepts: (value) =>
+    typeof value === 'boolean' ||
+    (isRecord(value) &&
+      Object.keys(value).length === 1 &&
+      Array.isArray(value['allow']) &&
+      value['allow'].every((name) => typeof name === 'string')),
+}
 
 const PIDS: Rule = {
   expected: `a list of distinct pids from 0 to ${SIM_PID_MAX}`,
@@ -62,7 +74,7 @@ export function checkSimulationOptions(call: string, options: SimulationOptions)
       network: NETWORK,
       frameMs: numberFrom({ min: 0.001, max: FRAME_MS_MAX }),
       connected: A_BOOLEAN,
-      strict: A_BOOLEAN,
+      strict: STRICT,
     },
   })
   checkLimitsAndConditions(call, options)

@@ -76,7 +76,7 @@ export class Inputs {
     const { protocol } = cluster.options
     if (protocol === undefined || !takesCommands(protocol)) {
       const remedy = 'Declare it by name, without a default'
-      runStats.hint('world.commands', 'the protocol has no third parameter for them', remedy)
+      runStats.untested('world.commands', 'the protocol has no third parameter for them', remedy)
     }
   }
 
@@ -84,27 +84,31 @@ export class Inputs {
   command(pid: Pid, command: unknown): void {
     const { runStats, cluster } = this.#host
     const process = cluster.instances.get(pid)?.process
-    // Show this hint only if the node never receives any command. A fault may be meant to lose some
+    // Report this only if the node never receives any command. A fault may be meant to lose some
     // commands, but hardly all.
     const name = `node ${pid} took no command`
-    const remedy = 'Send one while its process is running'
-    runStats.suspicions.raise(name, () => ({ name, problem: 'it was down or paused', remedy }))
+    const remedy = 'Send one while its process is running, and after its protocol has subscribed'
+    const problem = 'it was down, paused or not subscribed'
+    runStats.suspicions.raise(name, () => ({ name, problem, remedy }))
     process?.receive(() => {
+      if (!process.commands.observed) {
+        const advice = 'Send it later, or subscribe earlier'
+        runStats.hint(`node ${pid} lost a command`, 'no protocol was subscribed to it', advice)
+        return
+      }
       runStats.suspicions.clear(name)
-      if (process.commands.observed) return process.commands.next(command)
-      const problem = 'no protocol was subscribed to it'
-      runStats.hint(`node ${pid} lost a command`, problem, 'Send it later, or subscribe earlier')
+      process.commands.next(command)
     })
   }
 
-  /** Adds a hint (a non-fatal warning) if the run ended before a scheduled input was due. */
+  /** Adds a warning if the run ended before a scheduled input was due. */
   noteUnused(): void {
     const [first, ...others] = [...this.#waiting].sort((a, b) => a.atMs - b.atMs)
     if (first === undefined) return
     const { runStats, nowMs } = this.#host
     const more = others.length === 0 ? '' : `, and ${others.length} more after it`
     const problem = `${first.what} was due ${toMicros(first.atMs - nowMs)} ms later${more}`
-    runStats.hint('the run ended too early', problem, 'Move it, or let the run last longer')
+    runStats.untested('the run ended too early', problem, 'Move it, or let the run last longer')
   }
 
   /**

@@ -36,7 +36,8 @@ const A_BODY: Rule = {
  * @param body the test. It must let time pass for the protocol and the faults to have any effect
  * @returns what `body` returned
  * @throws ClusterError `INVALID_ARGUMENT` if an option is unknown or out of range; SimulationError
- *   (`CHECK_FAILED`) if a check fails; ClusterError `NONDETERMINISTIC` for a real timer, a Promise
+ *   (`CHECK_FAILED`) if a check fails, or a part of the test never ran (see `strict`);
+ *   ClusterError `NONDETERMINISTIC` for a real timer, a Promise
  *   or another source of time or randomness, `FAULT_INVALID` for a fault that cannot be parsed or
  *   that refers to a node or an envelope that does not exist; any error that `body`, a check or a
  *   subscriber throws, with the virtual time and the seed added to its message

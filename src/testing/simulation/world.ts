@@ -112,11 +112,13 @@ export interface SimulationOptions {
    */
   readonly connected?: boolean | undefined
   /**
-   * Completes the trace of each `check` before the verdict, so that `count` and `toArray` work.
-   * Default: false, in which case a check that emits only at completion causes a warning. Passing
-   * `false` also turns off the hints, such as the one for a check that saw no event.
+   * Fails the test if a part of it never ran, such as a fault that was due after the end, or if a
+   * handler throws a `TypeError`, a `ReferenceError` or an `AssertionError`. A value that a `check`
+   * emits as its trace completes is a violation, so `count` and `toArray` work.
+   *
+   * `allow` accepts warnings and hints by name, and `false` accepts all. Default: true.
    */
-  readonly strict?: boolean | undefined
+  readonly strict?: boolean | { readonly allow: readonly string[] } | undefined
 }
 
 /** A failed check, as reported by `simulate`. */

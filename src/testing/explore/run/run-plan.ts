@@ -64,8 +64,8 @@ export interface PlanOutcome extends PlanRun {
   readonly isComplete: boolean
   /** When the failed check began, if it is an `eventually`. */
   readonly awaitedSinceMs: number | undefined
-  /** The warning that failed a strict run, if any. */
-  readonly mistake: ExploreWarning | undefined
+  /** The warning behind the violation, if `strict: { allow }` can accept it. */
+  readonly warning: ExploreWarning | undefined
 }
 
 /** Options of `planRun`. */
@@ -103,7 +103,7 @@ export function* planRun(
   plan: Plan,
   options: PlanRunOptions = {},
 ): Runs<PlanOutcome> {
-  const { limits, flippable, strict = false } = scenario
+  const { limits, flippable, strict } = scenario
   const { delay, drift = [] } = plan
   const conditions = { ...scenario.conditions, ...(delay === undefined ? {} : { delay }) }
   const trace: TraceEvent[] = []
@@ -119,9 +119,6 @@ export function* planRun(
   /** Sets up everything that must be in place before the protocols start. */
   const equip = (world: SimWorld): FaultInjector => {
     const { runStats } = world
-    runStats.allowed = allowedBy(scenario)
-    if (strict)
-      runStats.onMistake = ({ name, problem }, cause) => world.violate(name, problem, cause)
     for (const { name } of plan.commands) runStats.count('command', name, 'sent')
     if (hiddenOutputs !== undefined)
       world.cluster.hidesOutput = (...output) => hiddenOutputs.has(outputName(...output))
@@ -217,7 +214,7 @@ export function* planRun(
       ...(limits === undefined ? {} : { limits }),
       ...(flippable === undefined ? {} : { flippable }),
       conditions,
-      strict: strict !== false,
+      strict,
     }
     if (scenario.async === true) yield runAsync((simulated = new AsyncSimWorld(setup)))
     else runSync((simulated = new SimWorld(setup)))
@@ -227,7 +224,6 @@ export function* planRun(
   }
   const { violation, cause } = failed ?? {}
   const isComplete = simulated?.traceChecks.isComplete === true
-  const mistake = violation && simulated?.runStats.mistakes.get(violation.check)
   return {
     plan: planSoFar(),
     violation,
@@ -235,7 +231,7 @@ export function* planRun(
     events,
     faults,
     cause,
-    mistake,
+    warning: simulated?.warning,
     isComplete,
     awaitedSinceMs: simulated?.awaitedSinceMs,
     lostCommands: commandBus.lost.length,
@@ -245,11 +241,6 @@ export function* planRun(
     methods: simulated?.calls.seen ?? new Set(),
     hasStates: isReplay && simulated !== undefined && hasStates(simulated),
   }
-}
-
-/** Returns the names of the warnings that a scenario accepts. */
-export function allowedBy({ strict }: Scenario): readonly string[] {
-  return typeof strict === 'object' ? strict.allow : []
 }
 
 function isForOneCall(fault: Fault): fault is CallFault {

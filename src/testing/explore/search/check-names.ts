@@ -23,7 +23,7 @@ const RENAME = 'Rename it in the line, or put the bug back and search for a new 
 /**
  * Checks that the messages, fakes and commands in a replayed plan still exist. A bug fix may remove
  * a message or call from this run, so other seeds are sampled before a name is reported.
- * @returns a warning for each unknown method or command. These are not errors, because a fix often
+ * @returns a warning for each unknown method or command. A scenario can allow these, because a fix often
  *   replaces one method with another, and a plan may be handwritten
  * @throws ClusterError `FAULT_INVALID` for an unknown message or fake
  */

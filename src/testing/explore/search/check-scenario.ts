@@ -17,7 +17,7 @@ import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { CALL_ACTIONS, checkFault, unknownNode } from '../../simulation/faults/check-fault.ts'
-import { checkLimitsAndConditions } from '../../simulation/check-options.ts'
+import { STRICT, checkLimitsAndConditions } from '../../simulation/check-options.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
 
 /** Upper limit of the time options. Longer runs take hours of real time. */
@@ -38,15 +38,6 @@ const PEERS: Rule = {
 const PIDS: Rule = {
   expected: 'a list of pids',
   accepts: (value) => Array.isArray(value) && value.every(COUNT.accepts),
-}
-const STRICT: Rule = {
-  expected: "true, false, or the names of accepted warnings, as in { allow: ['no output'] }",
-  accepts: (value) =>
-    typeof value === 'boolean' ||
-    (isRecord(value) &&
-      Object.keys(value).length === 1 &&
-      Array.isArray(value['allow']) &&
-      value['allow'].every((name) => typeof name === 'string')),
 }
 const FAULTS: Rule = {
   expected: 'fault options, or false',

@@ -3,11 +3,7 @@ import { isLibraryChannel } from '../../../common/model/channel.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { MsgId } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type {
-  ReceivedEvent,
-  TraceEvent,
-  TraceEventOf,
-} from '../../../node/recording/trace-event.ts'
+import type { ReceivedEvent, TraceEvent } from '../../../node/recording/trace-event.ts'
 import { fateOf, isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
 import { parseCallFault } from '../../simulation/faults/call-syntax.ts'
 import { renderFault } from '../../simulation/faults/fault-syntax.ts'
@@ -144,11 +140,6 @@ export class RunCoverage {
 
   #world: SimWorld | undefined
   #traceCounts: TraceCounts | undefined
-  /**
-   * Whether a partition, cut or isolation has separated nodes. Links that only come up late at the
-   * start do not count.
-   */
-  #isInterrupted = false
   /** The nodes that are still waiting for their `late-start` fault. */
   #unstarted = new Set<Pid>()
 
@@ -169,8 +160,6 @@ export class RunCoverage {
     if (this.#world === undefined) return NO_COUNTS
     const { runStats, happened, envelopes, calls, seed, nowMs } = this.#world
     runStats.readMeters()
-    if (this.#isInterrupted) runStats.count('run', 'seeds', 'partition')
-    if (this.#situations.has('pause')) runStats.count('run', 'seeds', 'pause')
     if (this.#traceCounts?.end(nowMs) === true) this.#situations.add('peer lost')
     return {
       runStats: runStats.counts,
@@ -198,10 +187,9 @@ export class RunCoverage {
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {
       const [, , name] = event.fault.split(' ')
-      if (isLostToIsolation(event)) this.#isInterrupted = true
-      else this.#situations.add(`${name} ${fateOf(event.fault)}`)
+      if (!isLostToIsolation(event)) this.#situations.add(`${name} ${fateOf(event.fault)}`)
     } else if (event.type === 'fault') {
-      if (SEPARATES.test(event.fault)) this.#separated(event)
+      if (SEPARATES.test(event.fault)) this.#situations.add('partition')
       if (DRIFTS.test(event.fault)) this.#situations.add('skew')
       const { action = '', name } = parseCallFault(event.fault) ?? {}
       if (action in CALL_FATES) this.#situations.add(`${name} ${CALL_FATES[action]}`)
@@ -210,13 +198,6 @@ export class RunCoverage {
       const causes = this.#causes.get(pid) ?? new Map<MsgId, Cause>()
       this.#causes.set(pid, causes.set(msgId, { origin: this.#origins.get(pid) ?? pid, sentMs }))
     } else if (event.type === 'received' && !isLibraryChannel(event.channel)) this.#received(event)
-  }
-
-  #separated({ atMs, fault }: TraceEventOf<'fault'>): void {
-    this.#situations.add('partition')
-    // Ignore cuts at time 0, which only delay the first connection (`processFaults`). Also ignore
-    // an `isolate` fault here: it sets `#isInterrupted` once it drops an envelope.
-    this.#isInterrupted ||= fault.startsWith('partition') || (fault.startsWith('cut') && atMs > 0)
   }
 
   #received(event: ReceivedEvent): void {

@@ -2,7 +2,7 @@
  * Finds coverage gaps: things that a scenario seems meant to test, but that happened in no seed.
  */
 import { isMethodOf } from '../../simulation/faults/call-faults.ts'
-import type { Counts, ExploreWarning, Subject } from '../../simulation/run-stats/counts.ts'
+import type { Counts, Finding, Subject } from '../../simulation/run-stats/counts.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedCounts } from '../search/coverage.ts'
 
@@ -18,11 +18,8 @@ const ATTEMPTS_MIN = 5
  */
 const SEEDS_MIN = 10
 
-/** A coverage gap. */
-export interface Finding extends ExploreWarning {
-  /** Whether a correct test can have this gap too, so that it must not fail a strict scenario. */
-  readonly isHint: boolean
-}
+/** Minimum number of seeds for a hint that `envelopeFaults` hit nothing. Some seeds have none. */
+const ENVELOPE_SEEDS_MIN = 100
 
 /** Counts keyed by outcome. */
 export type Outcomes = Readonly<Record<string, number>>
@@ -70,10 +67,10 @@ export function* coverageGapsIn(
       'Return a list of { atMs, pid, name }',
     )
   for (const { attempts = Infinity, ...one } of missingWork(seedCounts, scenario)) {
-    const isHint = seeds < SEEDS_MIN || attempts < ATTEMPTS_MIN
+    const isDoubtful = seeds < SEEDS_MIN || attempts < ATTEMPTS_MIN
     const doubt = seeds < SEEDS_MIN ? `fewer than ${SEEDS_MIN} seeds` : 'so few attempts'
-    const remedy = isHint ? `${one.remedy}. With ${doubt}, faults may be the cause` : one.remedy
-    yield { ...one, remedy, isHint }
+    const remedy = `${one.remedy}. With ${doubt}, faults may be the cause`
+    yield isDoubtful ? { ...one, remedy, isHint: true } : one
   }
   for (const [name, { read }] of rowsOf(counts, 'check')) {
     const remedy = 'Compare the fields that it reads with those of the outputs'
@@ -86,18 +83,18 @@ export function* coverageGapsIn(
       'Call world.check or world.always in `checks`',
     )
   const { faults, envelopeFaults, fakeFaults } = scenario
-  if (fakeFaults === undefined && counts.has('method'))
-    yield {
-      name: 'no fakeFaults',
-      problem: 'the scenario calls fakes, but the search aims no fault at them',
-      remedy: 'Set fakeFaults: true, or false if you mean that',
-      isHint: true,
-    }
   if ((faults !== false || envelopeFaults || fakeFaults) && !counts.has('fault'))
     yield {
       name: 'no faults',
       problem: 'no fault hit in any seed',
       remedy: 'Leave more of untilMs before recoveryMs, or set faults: false if you mean that',
+      isHint: seeds < SEEDS_MIN,
+    }
+  if (envelopeFaults && seeds >= ENVELOPE_SEEDS_MIN && !counts.get('run')?.has('envelopes'))
+    yield {
+      name: 'no envelope faults',
+      problem: 'envelopeFaults hit no message, and they spare topics, streams, Raft and the store',
+      remedy: 'Remove envelopeFaults, unless the protocol sends envelopes of its own',
       isHint: true,
     }
 }
@@ -109,7 +106,7 @@ export function* coverageGapsIn(
 function* missingWork(
   { runStats: counts, firstErrors }: SeedCounts,
   scenario: Scenario,
-): Iterable<ExploreWarning & { readonly attempts?: number }> {
+): Iterable<Finding & { readonly attempts?: number }> {
   const neverAnswered = (name: string, outcomes: Outcomes, whose: string, remedy: string) => {
     const error = firstErrors.get(name)?.problem
     const problem = `${whose} ${outcomesText(outcomes)}${error ? `; first error: ${error}` : ''}`
@@ -162,12 +159,14 @@ function* missingWork(
     if (!heard)
       yield warning(`${name} never heard`, `no listener got any of ${published} messages`, remedy)
   }
-  if (!counts.has('output'))
-    yield warning(
-      'no output',
-      'no protocol emitted a value in any seed',
-      'Emit each success, or pass it to local.output',
-    )
+  // Checks may read the calls of fakes or the messages instead of outputs.
+  if (!counts.has('output') && !counts.has('method'))
+    yield {
+      name: 'no output',
+      problem: 'no protocol emitted a value in any seed',
+      remedy: 'Emit each success, or pass it to local.output',
+      isHint: Boolean(counts.get('run')?.get('calls')?.get('messages')),
+    }
 }
 
 /**
@@ -188,5 +187,5 @@ function openOf({ cancelled = 0, unfinished = 0 }: Outcomes): number {
 }
 
 function warning(name: string, problem: string, remedy: string): Finding {
-  return { name, problem, remedy, isHint: false }
+  return { name, problem, remedy }
 }

@@ -1,9 +1,9 @@
 /** The report at the end of `explore`: what the seeds exercised, and what looks wrong. */
 import { stripVTControlCharacters } from 'node:util'
 import { escapeText } from '../../../common/base/escape-text.ts'
-import type { Counts, ExploreWarning, Subject } from '../../simulation/run-stats/counts.ts'
-import { hintsIn } from '../../simulation/run-stats/hints.ts'
-import { allowedBy } from '../run/run-plan.ts'
+import type { Counts, ExploreWarning, Finding, Subject } from '../../simulation/run-stats/counts.ts'
+import { findingsIn } from '../../simulation/run-stats/hints.ts'
+import { allowedBy } from '../../simulation/run-stats/run-stats.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../search/try-seeds.ts'
 import {
@@ -13,7 +13,6 @@ import {
   rowsOf,
   uncalledHandlers,
 } from './coverage-gaps.ts'
-import { notTriedLines } from './not-tried.ts'
 import { OUTAGE_ROOM_MS } from '../faults/lasting-faults.ts'
 
 /** What a search has exercised. The numbers are sums over all seeds. */
@@ -43,7 +42,7 @@ export interface ExploreReport {
   readonly faults: Readonly<Record<string, number>>
   /** The number of seeds in which a link between two running processes was down for 5 s. */
   readonly seedsWithLostPeer: number
-  /** What looks wrong, except what the scenario allows. Each of these fails a strict search. */
+  /** What looks wrong, except what the scenario allows. Each fails the search, unless `strict` is false. */
   readonly warnings: readonly ExploreWarning[]
   /**
    * Findings that may be intentional, except those that the scenario allows. They fail nothing.
@@ -82,8 +81,11 @@ export function reportOf(
       rowsOf(runStats, subject).map(([name, outcomes]) => [name, project(outcomes)]),
     )
   // Report no coverage gaps if a failure has cut the search short: later seeds might fill them.
-  const gaps = failedSeed === undefined ? [...coverageGapsIn(coverage, scenario, seeds)] : []
-  const warnings = [
+  const gaps =
+    failedSeed === undefined
+      ? [...coverageGapsIn(coverage, scenario, seeds), ...findingsIn(coverage.suspicions)]
+      : []
+  const findings: readonly Finding[] = [
     ...[...mistakes.values()]
       .sort((a, b) => a.seed - b.seed || (a.name < b.name ? -1 : 1))
       .map(({ name, problem, remedy, seed }) => ({
@@ -91,16 +93,13 @@ export function reportOf(
         problem: `${problem}, first in seed ${seed}`,
         remedy,
       })),
-    ...gaps.filter(({ isHint }) => !isHint),
+    ...(hint ? [{ ...hint, isHint: true }] : []),
+    ...gaps,
   ]
-  const hints = [
-    ...(hint ? [hint] : []),
-    ...(failedSeed === undefined ? hintsIn(coverage.suspicions) : []),
-    ...gaps.filter(({ isHint }) => isHint),
-  ]
-  const named = new Set(allowedBy(scenario))
-  const shown = (found: readonly ExploreWarning[]): readonly ExploreWarning[] =>
-    found
+  const named = new Set(allowedBy(scenario.strict))
+  const shown = (areHints: boolean): readonly ExploreWarning[] =>
+    findings
+      .filter(({ isHint = false }) => isHint === areHints)
       .filter(({ name }) => !named.has(name) && named.add(name))
       .map(({ name, problem, remedy }) => ({ name, problem, remedy }))
   const calls = callsOf(runStats)
@@ -113,8 +112,8 @@ export function reportOf(
     fakes: table('method', (outcomes) => ({ ok: 0, ...outcomes })),
     faults: table('fault', ({ all = 0 }) => all),
     seedsWithLostPeer: situations.get('peer lost') ?? 0,
-    warnings: shown(warnings),
-    hints: shown(hints),
+    warnings: shown(false),
+    hints: shown(true),
   }
   const uncalledNames = uncalledHandlers(runStats)
   const uncalled = Object.entries(report.handlers).filter(([name]) => uncalledNames.includes(name))
@@ -142,20 +141,15 @@ export function reportOf(
     runStats.get('run')?.has('presence')
       ? HOW_TO_LOSE_A_PEER
       : []),
-    ...notTriedLines(scenario, results),
-    ...warningLines(report.warnings, scenario),
+    ...warningLines(report.warnings),
     ...hintLines(report.hints),
   ]
   return { ...report, text: lines.map(escapeText).join('\n') }
 }
 
 /** Formats the warnings of a report. */
-export function warningLines(
-  warnings: readonly ExploreWarning[],
-  { strict }: Scenario,
-): readonly string[] {
-  const note = strict ? '' : 'With strict: true, these fail the search. '
-  return listLines('explore: the scenario may not test what it should', warnings, note)
+export function warningLines(warnings: readonly ExploreWarning[]): readonly string[] {
+  return listLines('explore: the scenario may not test what it should', warnings)
 }
 
 /** Formats the hints of a report. */

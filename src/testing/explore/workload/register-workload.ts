@@ -111,7 +111,7 @@ type Answer = { readonly id: number; readonly value?: unknown }
  *   protocol: (node, { disk }, calls) => multiPaxos(node, disk, calls),
  *   appliedOf: ({ index, command }) => ({ index, command }),
  * })
- * await explore({ scenario: { peers: 3, untilMs: 6_000, strict: true, envelopeFaults: true, ...workload } })
+ * await explore({ scenario: { peers: 3, untilMs: 6_000, envelopeFaults: true, ...workload } })
  * ```
  *
  * @throws ClusterError `INVALID_ARGUMENT`

@@ -167,7 +167,7 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     }
     this.checkEvent()
     this.completeChecks(replacements)
-    if (this.cluster.options.strict === true) yield* this.#passTime(this.nowMs)
+    yield* this.#passTime(this.nowMs)
     return (result as { readonly value: T }).value
   }
 

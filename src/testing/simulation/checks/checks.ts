@@ -1,8 +1,14 @@
 /** The checks of a simulation: `always` and `eventually`, and the first violation of any check. */
 import type { Violation, World } from '../world.ts'
+import type { ExploreWarning } from '../run-stats/counts.ts'
 import { A_BOOLEAN, A_STRING, anyOf, checkArgument } from '../../../common/model/check-arguments.ts'
 
 const A_VERDICT = anyOf(A_BOOLEAN, { ...A_STRING, expected: 'a string that describes the problem' })
+
+interface Invariant {
+  readonly name: string
+  readonly holds: (world: World) => boolean | string
+}
 
 interface EventualCheck {
   readonly name: string
@@ -17,11 +23,13 @@ export class Checks {
   violation: Violation | undefined
   /** The error behind the violation, if there is one. */
   cause: unknown
+  /** The warning behind the violation, if `strict: { allow }` can accept it. */
+  warning: ExploreWarning | undefined
   /** When the failed `eventually` check began. Undefined for any other kind of violation. */
   awaitedSinceMs: number | undefined
   readonly #world: World
-  readonly #always: { name: string; holds: (world: World) => boolean | string }[] = []
-  #eventual: EventualCheck[] = []
+  readonly #always: Invariant[] = []
+  readonly #eventual = new Set<EventualCheck>()
 
   constructor(world: World) {
     this.#world = world
@@ -29,48 +37,48 @@ export class Checks {
 
   /** The latest deadline of the pending `eventually` checks. */
   get deadlineMs(): number {
-    return Math.max(0, ...this.#eventual.map(({ untilMs }) => untilMs))
+    return Math.max(0, ...[...this.#eventual].map(({ untilMs }) => untilMs))
   }
 
   /** Whether any `eventually` check is still pending. */
   get isWaiting(): boolean {
-    return this.#eventual.length > 0
+    return this.#eventual.size > 0
   }
 
   always(name: string, holds: (world: World) => boolean | string): void {
     this.#always.push({ name, holds })
-    this.evaluate()
+    this.#verify({ name, holds })
   }
 
   /** @returns whether the check is still pending after its first evaluation */
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): boolean {
     const sinceMs = this.#world.nowMs
     const check = { name, withinMs, sinceMs, untilMs: sinceMs + withinMs, holds }
-    this.#eventual.push(check)
-    this.evaluate()
-    return this.#eventual.includes(check)
+    // Evaluate only the new check, because the caller may be the condition of another one.
+    if (this.#isPending(check)) this.#eventual.add(check)
+    return this.#eventual.has(check)
   }
 
   /** Records a violation, unless there is one already. */
-  fail(check: string, detail: string, cause?: unknown): void {
-    if (this.violation === undefined) this.cause = cause
-    this.violation ??= { atMs: this.#world.nowMs, check, detail }
+  fail(check: string, detail: string, cause?: unknown, warning?: ExploreWarning): void {
+    if (this.violation !== undefined) return
+    this.violation = { atMs: this.#world.nowMs, check, detail }
+    this.cause = cause
+    this.warning = warning
   }
 
   /** Call after every event. */
   evaluate(): void {
-    if (this.#always.length > 0) this.#evaluateAlways()
-    if (this.#eventual.length > 0)
-      this.#eventual = this.#eventual.filter((check) => this.#isPending(check))
+    for (const invariant of this.#always) this.#verify(invariant)
+    if (this.#eventual.size === 0) return
+    for (const check of this.#eventual) if (!this.#isPending(check)) this.#eventual.delete(check)
   }
 
-  #evaluateAlways(): void {
-    for (const { name, holds } of this.#always) {
-      const result = holds(this.#world)
-      if (result === true) continue
-      checkArgument('always', `the result of "${name}"`, result, A_VERDICT)
-      this.fail(name, result === false ? 'does not hold' : result)
-    }
+  #verify({ name, holds }: Invariant): void {
+    const result = holds(this.#world)
+    if (result === true) return
+    checkArgument('always', `the result of "${name}"`, result, A_VERDICT)
+    this.fail(name, result === false ? 'does not hold' : result)
   }
 
   #isPending({ name, withinMs, sinceMs, untilMs, holds }: EventualCheck): boolean {

@@ -1,5 +1,5 @@
 /**
- * Adds hints (non-fatal warnings) about `world.at` and `world.eventually` calls that are due only
+ * Adds warnings about `world.at` and `world.eventually` calls that are due only
  * after the run has ended.
  */
 import type { RunStats } from '../run-stats/run-stats.ts'
@@ -52,10 +52,10 @@ export class LateChecks {
   }
 
   /**
-   * Adds a tentative hint for each call site that was not reached in time. Call it once, after the
+   * Raises a suspicion for each call site that was not reached in time. Call it once, after the
    * nodes have closed.
    */
-  raiseHints(isSearch: boolean): void {
+  raiseWarnings(isSearch: boolean): void {
     const { suspicions } = this.#host.runStats
     const remedy = isSearch ? IN_A_SEARCH : IN_A_SIMULATION
     for (const [site, atMs] of this.#timesOfAt)

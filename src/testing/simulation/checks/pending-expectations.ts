@@ -122,7 +122,7 @@ export class PendingExpectations {
     const { nowMs: atMs, runStats } = this.#host
     const early = this.#pending.find(({ untilMs }) => toMicros(untilMs - atMs) > 0)
     if (early !== undefined)
-      runStats.hint(
+      runStats.untested(
         early.name,
         'the run ended before its marbles',
         'Call it before the body returns',

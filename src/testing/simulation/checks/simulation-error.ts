@@ -1,6 +1,7 @@
 /** The error of a simulation with a failed check. */
 import { escapeMessage, escapeText } from '../../../common/base/escape-text.ts'
 import { ClusterError, nameErrors } from '../../../common/model/cluster-error.ts'
+import { type ExploreWarning, wayOutOf } from '../run-stats/counts.ts'
 import type { Violation } from '../world.ts'
 
 /**
@@ -26,6 +27,24 @@ export class SimulationError extends ClusterError {
 }
 
 nameErrors(SimulationError, 'SimulationError')
+
+/** Adds the remedy of a warning to the error that it has caused, and how to accept the warning. */
+export function withAdvice(error: SimulationError, warning?: ExploreWarning): SimulationError {
+  if (warning === undefined) return error
+  return withMessage(error, `${error.message}\n${adviceOf(warning)}`)
+}
+
+/** Returns the remedy of a warning, and how to accept the warning. */
+export function adviceOf(warning: ExploreWarning): string {
+  return `${escapeText(warning.remedy)}. ${wayOutOf(warning)}`
+}
+
+/** Replaces the message of an error, also in its stack. */
+export function withMessage(error: SimulationError, message: string): SimulationError {
+  error.stack = `${error.stack}`.replace(error.message, () => message)
+  error.message = message
+  return error
+}
 
 /**
  * Formats a violation for a terminal. Escapes the check's name and detail, which come from the

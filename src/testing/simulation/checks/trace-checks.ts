@@ -7,6 +7,7 @@ import { describeValue } from '../../../common/base/describe-value.ts'
 import { textProperty } from '../../../common/base/thrown-text.ts'
 import { AN_OBSERVABLE, checkArgument } from '../../../common/model/check-arguments.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import type { ExploreWarning } from '../run-stats/counts.ts'
 import type { RunStats } from '../run-stats/run-stats.ts'
 import { describeThrown } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
@@ -37,20 +38,20 @@ export function readCounterOf(trace: object): () => void {
 interface Host {
   readonly nowMs: number
   readonly isOver: boolean
+  readonly search: object | undefined
   readonly trace: Observable<TraceEvent>
   readonly wholeTrace: Observable<TraceEvent>
   readonly runStats: RunStats
-  violate(check: string, detail: string, cause?: unknown): void
+  violate(check: string, detail: string, cause?: unknown, warning?: ExploreWarning): void
 }
 
 /**
  * Runs the trace checks of one simulation. A value that a check emits only when the trace completes
- * fails only a strict run, because operators such as `debounceTime` also flush then.
+ * can be allowed, because operators such as `debounceTime` also flush then.
  */
 export class TraceChecks {
   isComplete = false
   readonly #host: Host
-  readonly #isStrict: boolean
   /** One function per check, which completes that check's trace. */
   readonly #completers: (() => void)[] = []
   /**
@@ -60,9 +61,8 @@ export class TraceChecks {
   readonly #latecomers: Subscriber<unknown>[] = []
   readonly #names = new Set<string>()
 
-  constructor(host: Host, isStrict: boolean) {
+  constructor(host: Host) {
     this.#host = host
-    this.#isStrict = isStrict
   }
 
   add(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {
@@ -80,6 +80,7 @@ export class TraceChecks {
      * stage is one subscription to the trace, as made by `concat` or `repeat`.
      */
     let late: string[] | undefined
+    let isUnmatched = false
     found.subscribe({
       next: (value: unknown) => {
         const detail = typeof value === 'string' ? value : describeValue(value)
@@ -89,7 +90,8 @@ export class TraceChecks {
       error: (error: unknown) => {
         if (!this.isComplete) throw error
         const type = textProperty(error, 'name') ?? 'Error'
-        if (NO_MATCH.test(type)) this.#noteEnd(name, type)
+        isUnmatched = NO_MATCH.test(type)
+        if (isUnmatched) this.#noteUnmatched(name, type)
         else this.#fail(name, describeThrown(error), error)
       },
     })
@@ -119,11 +121,12 @@ export class TraceChecks {
       else if (late[0] !== undefined) this.#noteLoop(name, late[0])
       this.#latecomers.length = 0
       late = undefined
+      if (!isUnmatched) runStats.suspicions.clear(`${name} never matched`)
     })
   }
 
   /**
-   * Adds a hint (a non-fatal warning) for each check that has seen no event. Call it before the
+   * Raises a suspicion for each check that has seen no event. Call it before the
    * nodes are closed.
    */
   noteUnused(): void {
@@ -161,21 +164,22 @@ export class TraceChecks {
     this.#host.runStats.hint(`${check} never ended`, problem, remedy)
   }
 
-  #noteEnd(check: string, type: string): void {
+  /** Gives a hint if a check finds no match in some seeds, and a warning if it does so in all. */
+  #noteUnmatched(check: string, type: string): void {
+    const { runStats } = this.#host
     const name = `${check} ended in ${type}`
-    this.#host.runStats.suspicions.raise(name, () => ({
-      name,
-      problem: 'the check still waited for an event as its trace completed',
-      remedy: 'If the event must come, use defaultIfEmpty to emit a violation; if not, use take(1)',
-    }))
+    const problem = 'the check still waited for an event as its trace completed'
+    const remedy =
+      'If the event must come, use defaultIfEmpty to emit a violation; if not, use take(1)'
+    runStats.suspicions.raise(`${check} never matched`, () => ({ name, problem, remedy }))
+    if (this.#host.search !== undefined) runStats.hint(name, problem, remedy)
   }
 
   #fail(check: string, detail: string, cause?: unknown): void {
-    const { runStats } = this.#host
+    if (!this.isComplete) return this.#host.violate(check, detail, cause)
     const name = `${check} at completion`
-    if (!this.isComplete || (this.#isStrict && !runStats.allowed.includes(name)))
-      return this.#host.violate(check, detail, cause)
-    const problem = `the check passed, but emits "${detail}" once its trace completes`
-    runStats.noteHidden({ name, problem, remedy: 'Set strict: true to make that a violation' })
+    const remedy = 'The check emitted this as its trace completed'
+    if (this.#host.runStats.objectsTo(name))
+      this.#host.violate(check, detail, cause, { name, problem: detail, remedy })
   }
 }

@@ -11,6 +11,7 @@ import type { OutgoingEnvelope } from '../../../common/model/envelope.ts'
 import { SimWorld } from '../sim-world.ts'
 import type { MarbleRunner } from '../../marbles/command.ts'
 import { inVirtualTime } from '../time/in-virtual-time.ts'
+import { handlers } from '../../../common/ports/handler-observer.ts'
 import { checkFault } from '../faults/check-fault.ts'
 import { parseNodeAction } from './node-actions.ts'
 import { withCurrentWords } from './stored-words.ts'
@@ -82,7 +83,7 @@ function runClusterTest(
   }
   const frames = Math.max(...test.given.lanes.map(({ drawing }) => drawing.frames), 1)
   let fromMs = 0
-  inVirtualTime(world.time, () => {
+  const run = (): void => {
     world.network.tap = (...sent) => recorder.frameSent(world.nowMs, ...sent)
     const subscription = world.trace.subscribe((event) => recorder.record(event))
     world.start(() => {
@@ -98,7 +99,19 @@ function runClusterTest(
     subscription.unsubscribe()
     world.network.tap = undefined
     world.end()
-  })
+  }
+  const { observer } = handlers
+  handlers.observer = world.runStats
+  try {
+    inVirtualTime(world.time, run)
+  } catch (error) {
+    if (world.warning === undefined) throw error
+    // Leave out the advice on `strict`, which a marble test cannot set.
+    const { name, problem, remedy } = world.warning
+    throw marbleProblem(`${name}: ${problem}. ${remedy}`)
+  } finally {
+    handlers.observer = observer
+  }
   world.warn(`in the marble test "${escapeText(test.title)}", `)
   return recorder.toPart(test, fromMs, frames)
 }

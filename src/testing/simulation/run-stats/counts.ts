@@ -1,4 +1,5 @@
 /** The counts of runs, as plain data that threads can exchange and add up. */
+import { jsonLine } from '../../../common/base/escape-text.ts'
 
 /** A warning about something in a test that looks wrong. */
 export interface ExploreWarning {
@@ -6,6 +7,17 @@ export interface ExploreWarning {
   readonly name: string
   readonly problem: string
   readonly remedy: string
+}
+
+/** A warning, which fails a strict test, or a hint, which fails nothing. */
+export interface Finding extends ExploreWarning {
+  /** Whether a correct test can cause this finding too. */
+  readonly isHint?: boolean
+}
+
+/** Returns how to accept a warning, as a sentence. */
+export function wayOutOf({ name }: ExploreWarning): string {
+  return `To accept it, set strict: { allow: [${jsonLine(name)}] }.`
 }
 
 /** The kinds of things that are counted. The subject `run` has figures of a whole run. */

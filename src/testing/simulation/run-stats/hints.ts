@@ -1,19 +1,16 @@
 /**
- * Hints are warnings about things in a test that look wrong, but may be intended. They fail
- * nothing.
- *
- * Most hints say that something never happened. One run can only raise that as a *suspicion*, which
- * any other run can clear. The suspicions that remain after all seeds become hints.
+ * Most warnings and hints say that something never happened. One run can only raise that as a
+ * *suspicion*, which any other run can clear. The suspicions that remain after all seeds are reported.
  */
-import type { ExploreWarning } from './counts.ts'
+import type { Finding } from './counts.ts'
 
 /**
- * The suspicions (tentative hints) by key, each with the first seed that raised it. A cleared
+ * The suspicions by key, each with the first seed that raised it. A cleared
  * suspicion is undefined.
  */
 export type Suspicions = ReadonlyMap<string, Suspicion | undefined>
 
-interface Suspicion extends ExploreWarning {
+interface Suspicion extends Finding {
   readonly seed: number
 }
 
@@ -23,7 +20,7 @@ interface Suspicion extends ExploreWarning {
  */
 const SUSPICIONS_MAX = 2_000
 
-/** Collects the suspicions of one run: tentative hints that any run can still clear. */
+/** Collects the suspicions of one run. */
 export class RunSuspicions {
   readonly all = new Map<string, Suspicion | undefined>()
   readonly #seed: number
@@ -32,8 +29,8 @@ export class RunSuspicions {
     this.#seed = seed
   }
 
-  /** Raises a tentative hint, unless this run has already raised or cleared the same `key`. */
-  raise(key: string, describe: () => ExploreWarning): void {
+  /** Raises a suspicion, unless this run has already raised or cleared the same `key`. */
+  raise(key: string, describe: () => Finding): void {
     if (!this.all.has(key)) this.all.set(key, { ...describe(), seed: this.#seed })
   }
 
@@ -57,9 +54,8 @@ export function joinSuspicions(a: Suspicions, b: Suspicions): Suspicions {
 }
 
 /** Returns the suspicions that no run has cleared, sorted by name. */
-export function hintsIn(suspicions: Suspicions): readonly ExploreWarning[] {
+export function findingsIn(suspicions: Suspicions): readonly Finding[] {
   return [...suspicions.values()]
     .flatMap((one) => one ?? [])
     .sort((a, b) => (`${a.name} ${a.problem}` < `${b.name} ${b.problem}` ? -1 : 1))
-    .map(({ name, problem, remedy }) => ({ name, problem, remedy }))
 }

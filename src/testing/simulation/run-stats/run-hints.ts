@@ -38,10 +38,14 @@ export class RunHints {
     this.#watchedDead.add(pid)
   }
 
-  /** Adds a hint that the test expects outputs, but has no protocol to emit them. */
+  /** Records that the test expects outputs, but has no protocol to emit them. */
   lacksProtocol(): void {
     const remedy = 'Give the test a protocol, or watch the inbox instead'
-    this.#runStats.hint('no protocol', 'the test watches outputs, but nothing can emit any', remedy)
+    this.#runStats.untested(
+      'no protocol',
+      'the test watches outputs, but nothing can emit any',
+      remedy,
+    )
   }
 
   /** @param lastedMs the virtual time for which the test has run */
@@ -49,7 +53,8 @@ export class RunHints {
     this.#isOver = true
     const { sent, isSettled } = this.envelopes
     const remedy = 'Let the run last longer, with world.run or world.sleep'
-    if (lastedMs === 0) this.#runStats.hint('no time passed', 'the test ended as it began', remedy)
+    if (lastedMs === 0)
+      this.#runStats.untested('no time passed', 'the test ended as it began', remedy)
     else if (sent > 0 && !isSettled && !this.hasFault)
       this.#runStats.hint('no envelope arrived', 'all were still under way at the end', remedy)
   }

@@ -12,8 +12,9 @@ import type { TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { isLibraryCall } from '../../../services/flow/call-meters.ts'
 import type { Flow } from '../../../services/flow/flow.ts'
 import { describeThrown } from '../time/call-site.ts'
+import type { SimulationOptions } from '../world.ts'
 import { type Counts, type ExploreWarning, type Subject, count } from './counts.ts'
-import { RunSuspicions, hintsIn } from './hints.ts'
+import { RunSuspicions, findingsIn } from './hints.ts'
 import { describeUnsent, isUnsent } from './unsent.ts'
 
 /**
@@ -40,37 +41,32 @@ export class RunStats implements HandlerObserver {
   readonly counts: Counts = new Map()
   /** The first occurrence of each mistake in the application, keyed by the mistake's name. */
   readonly mistakes = new Map<string, ExploreWarning>()
-  /** Tentative hints about the test. A hint is shown only if no run clears it. */
+  /** Tentative warnings and hints about the test. Each counts only if no run clears it. */
   readonly suspicions: RunSuspicions
   /**
    * The first error of each handler and fake method. The report quotes the error if no call of that
    * name succeeded.
    */
   readonly firstErrors: RunSuspicions
-  /** The names of the mistakes that the test makes on purpose, which are not reported. */
-  allowed: readonly string[] = []
-  /** Called for each new mistake. `explore` sets it in strict mode, to fail the run. */
-  onMistake: ((mistake: ExploreWarning, cause: unknown) => void) | undefined
+  /** Called for each new mistake that fails a strict search. `bug` is the error of a handler or fake. */
+  onMistake: ((mistake: ExploreWarning, bug?: Error) => void) | undefined
   /** Returns whether a fault has caused an error. */
   isInjected: (error: unknown) => boolean = () => false
   readonly #pids: readonly Pid[]
+  readonly #strict: SimulationOptions['strict']
   /**
    * The `Flow` objects whose call statistics are still unread. Each keeps its whole node in memory.
    */
   readonly #flows = new Set<Flow>()
   readonly #nodes = new Map<Pid, ClusterNode>()
   #usedPresence = false
-  /** The keys of the hints that no later event can clear, so they hold even for an aborted run. */
+  /** The keys of the suspicions that no later event can clear, so they hold even for an aborted run. */
   readonly #certain = new Set<string>()
   readonly #bugs = new WeakSet<Error>()
-  /**
-   * The mistakes that a standalone simulation warns about. Its test can see the other errors
-   * itself.
-   */
-  readonly #hidden: ExploreWarning[] = []
 
-  constructor(pids: readonly Pid[], seed: number) {
+  constructor(pids: readonly Pid[], seed: number, strict: SimulationOptions['strict']) {
     this.#pids = pids
+    this.#strict = strict
     this.suspicions = new RunSuspicions(seed)
     this.firstErrors = new RunSuspicions(seed)
   }
@@ -79,18 +75,30 @@ export class RunStats implements HandlerObserver {
     count(this.counts, subject, name, outcome, by)
   }
 
+  /** Returns whether the test has neither turned off `strict` nor allowed this name. */
+  objectsTo(name: string): boolean {
+    return this.#strict !== false && !allowedBy(this.#strict).includes(name)
+  }
+
   /**
    * Records a mistake that the application and its test would easily miss, so even a standalone
-   * simulation warns about it.
+   * simulation gives a hint.
    */
   noteHidden(mistake: ExploreWarning): void {
-    if (this.#note(mistake)) this.#hidden.push(mistake)
+    this.#note(mistake)
+    this.hint(mistake.name, mistake.problem, mistake.remedy)
   }
 
   /** Records a hint that holds even if the run fails, and may explain the failure. */
   hint(name: string, problem: string, remedy: string, key: string = name): void {
     this.#certain.add(key)
-    this.suspicions.raise(key, () => ({ name, problem, remedy }))
+    this.suspicions.raise(key, () => ({ name, problem, remedy, isHint: true }))
+  }
+
+  /** Like `hint`, for a proof that a part of the test never ran. It fails a strict test at its end. */
+  untested(name: string, problem: string, remedy: string): void {
+    this.#certain.add(name)
+    this.suspicions.raise(name, () => ({ name, problem, remedy }))
   }
 
   /**
@@ -127,6 +135,7 @@ export class RunStats implements HandlerObserver {
       name: `${place} always fails for ${truncate(statement, STATEMENT_LENGTH_MAX)}`,
       problem: problem(),
       remedy: 'Fix the statement, or let the fake support it',
+      isHint: true,
     }))
   }
 
@@ -195,19 +204,25 @@ export class RunStats implements HandlerObserver {
     for (const flow of this.#flows) this.#readFlow(flow)
   }
 
+  /** Returns the first warning that fails this run, if it is the test's only run. */
+  firstWarning(): ExploreWarning | undefined {
+    const findings = findingsIn(this.suspicions.all)
+    return findings.find(({ name, isHint }) => !isHint && this.objectsTo(name))
+  }
+
   /**
-   * Emits the hints, and the mistakes recorded by `noteHidden`, as process warnings.
+   * Emits the hints as process warnings. An aborted run cannot prove that something never happens,
+   * so it emits its certain findings instead, which may explain its failure.
    *
-   * @param hints which hints to show. Use `certain` for an aborted run, which cannot prove that
-   *   something never happens
    * @param withTest adds the test's name or location to a message
    */
-  warn(hints: 'all' | 'certain' | 'none', withTest: (text: string) => string): void {
-    const isShown = (key: string): boolean =>
-      hints === 'all' || (hints === 'certain' && this.#certain.has(key))
-    const shown = hintsIn(new Map([...this.suspicions.all].filter(([key]) => isShown(key))))
-    for (const { name, problem, remedy } of [...this.#hidden, ...shown])
-      systemEnvironment.warn?.(withTest(`${name}: ${problem}${remedy && `. ${remedy}`}`))
+  warn(isAborted: boolean, withTest: (text: string) => string): void {
+    const shown = [...this.suspicions.all].filter(([key, one]) =>
+      isAborted ? this.#certain.has(key) : one?.isHint,
+    )
+    for (const { name, problem, remedy } of findingsIn(new Map(shown)))
+      if (this.objectsTo(name))
+        systemEnvironment.warn?.(withTest(`${name}: ${problem}${remedy && `. ${remedy}`}`))
   }
 
   #release(node: ClusterNode): void {
@@ -230,13 +245,16 @@ export class RunStats implements HandlerObserver {
     }
   }
 
-  /** @returns whether the mistake is new and not listed in `allowed` */
-  #note(mistake: ExploreWarning, cause?: unknown): boolean {
-    if (this.mistakes.has(mistake.name) || this.allowed.includes(mistake.name)) return false
+  #note(mistake: ExploreWarning, bug?: Error): void {
+    if (this.mistakes.has(mistake.name)) return
     this.mistakes.set(mistake.name, mistake)
-    this.onMistake?.(mistake, cause)
-    return true
+    if (this.objectsTo(mistake.name)) this.onMistake?.(mistake, bug)
   }
+}
+
+/** Returns the names of the warnings and hints that the option `strict` accepts. */
+export function allowedBy(strict: SimulationOptions['strict']): readonly string[] {
+  return typeof strict === 'object' ? strict.allow : []
 }
 
 function usesPresence(flow: Flow): boolean {

@@ -97,7 +97,7 @@ export class SimFakes {
   }
 
   /**
-   * Adds a hint that a fake could not be created, because the caller would mistake the error for a
+   * Adds a warning that a fake could not be created, because the caller would mistake the error for a
    * failed call.
    */
   noteBroken(fake: string, error: unknown): void {
