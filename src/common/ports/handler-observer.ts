@@ -23,3 +23,14 @@ export interface HandlerObserver {
  * per call.
  */
 export const handlers: { observer: HandlerObserver | undefined } = { observer: undefined }
+
+/** Runs synchronous work with an observer, and then restores the former one. */
+export function withHandlerObserver<T>(observer: HandlerObserver, work: () => T): T {
+  const former = handlers.observer
+  handlers.observer = observer
+  try {
+    return work()
+  } finally {
+    handlers.observer = former
+  }
+}

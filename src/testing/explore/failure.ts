@@ -22,7 +22,7 @@ import { NodeStates } from './run/node-states.ts'
 import { renderPage } from './report/render-page.ts'
 import type { WaitingTime } from './report/shorten.ts'
 import { storyOf } from './report/story.ts'
-import { generatePlan, hasTargetedFaults } from './run/generate-plan.ts'
+import { generatePlan } from './run/generate-plan.ts'
 import { type Plan, renderPlan } from './shared/plan.ts'
 import { type PlanOutcome, type PlanRun, planRun } from './run/run-plan.ts'
 import {
@@ -99,7 +99,10 @@ export function* failureAt(
   options: ShrinkOptions | false = {},
   progress?: ShrinkProgress,
 ): Runs<ExploreFailure> {
-  const generated = yield* completePlan(scenario, generatePlan(scenario, seed))
+  // Complete the plan with its targeted faults, which are chosen only while it runs.
+  const { plan: generated } = yield* planRun(scenario, generatePlan(scenario, seed), {
+    targetedFaults: [],
+  })
   const firstRun = yield* planRun(scenario, generated, { keepTrace: true })
   if (firstRun.violation === undefined) {
     throw new ClusterError(
@@ -206,13 +209,6 @@ function* pageOf(
  */
 function withDelay(plan: Plan, { conditions }: Scenario): Plan {
   return { ...plan, delay: plan.delay ?? conditions?.delay }
-}
-
-/** Returns the plan including its targeted faults, which are chosen only while the plan runs. */
-function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
-  return hasTargetedFaults(scenario)
-    ? (yield* planRun(scenario, plan, { targetedFaults: [] })).plan
-    : plan
 }
 
 /**

@@ -1,4 +1,5 @@
 /** `replayRecording`: feeds the recorded input of a node to a protocol, in virtual time. */
+import { noop } from 'rxjs'
 import type { Member, NodeConfig } from '../../node/config/config.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import type { Peer } from '../../common/model/peer.ts'
@@ -13,15 +14,24 @@ import { type Differences, differencesOf } from './differences.ts'
 import { inVirtualTime } from '../simulation/time/in-virtual-time.ts'
 import { allPeersIn, peerIncarnationsOf } from './peer-incarnations.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import { transportOf } from '../../common/model/endpoint.ts'
+import { withHandlerObserver } from '../../common/ports/handler-observer.ts'
+import type { Flow } from '../../services/flow/flow.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import { compareFlow, flowLimitsOf, isFlow } from './flow-content.ts'
 import { messageKey, userChannelOf } from './reply-ids.ts'
+
+const BUS_UNRECORDED =
+  "on NATS, the messages of topics with via: 'bus' are not recorded, so they cannot be replayed"
 
 /** The result of a replay. */
 export interface Replay {
   /** The events of the node and its protocol (`output`, `timer`, `failed`). */
   readonly trace: readonly NodeTraceEvent[]
-  /** Whether the replay matches the recording, that is, `inbox` and `sends` list no differences. */
+  /**
+   * Whether the replay matches the recording: `inbox` and `sends` list no differences, and the
+   * protocol uses nothing that the recording lacks.
+   */
   readonly same: boolean
   /**
    * Differences in what the inbox emitted, including when it was emitted. There are none unless the
@@ -38,7 +48,8 @@ export interface Replay {
   readonly sends: Differences<SentEvent>
   /**
    * Why the replay can differ even with a correct protocol: some requests did not receive their
-   * recorded replies, or stream, service, topic or presence traffic differs. Otherwise it is empty.
+   * recorded replies, stream, service, topic or presence traffic differs, or a topic has bypassed the
+   * recording. Otherwise it is empty.
    */
   readonly reasons: readonly string[]
 }
@@ -86,7 +97,7 @@ export function replayRecording(
   const { events, dropped, peers } = recording
   const startMs = dropped === 0 ? 0 : (events[0]?.atMs ?? 0)
   const world = new ReplayWorld(recording, seed, startMs)
-  inVirtualTime(world.time, () => {
+  const run = (): void => {
     world.open(configOf(recording))
     const incarnations = [...peerIncarnationsOf(recording)]
     const startPeers = (afterIndex: number): void => {
@@ -105,7 +116,10 @@ export function replayRecording(
       startPeers(index)
     }
     world.stop()
-  })
+  }
+  const flows: Flow[] = []
+  const observer = { flowOpened: (flow: unknown) => flows.push(flow as Flow), returned: noop }
+  withHandlerObserver(observer, () => inVirtualTime(world.time, run))
   // Envelopes to the node itself come from the protocol, so they are compared as sends.
   const isFromPeer = (event: NodeTraceEvent): event is ReceivedEvent =>
     isReceived(event) && event.from !== recording.pid
@@ -122,8 +136,11 @@ export function replayRecording(
   )
   const differences = [inbox.missing, inbox.added, sends.missing, sends.added].flat()
   const ofFlow = differences.some(isFlow) ? flowLimitsOf(recording, world.trace) : []
-  const reasons = [...world.epochs.reasons, ...ofFlow, ...world.replies.reasons]
-  return { trace: world.trace, same: differences.length === 0, inbox, sends, reasons }
+  const wantsBus = flows.some((flow) => flow.wantsBus)
+  const unrecorded = wantsBus && transportOf(recording.bind) === 'nats' ? [BUS_UNRECORDED] : []
+  const reasons = [...unrecorded, ...world.epochs.reasons, ...ofFlow, ...world.replies.reasons]
+  const same = differences.length === 0 && unrecorded.length === 0
+  return { trace: world.trace, same, inbox, sends, reasons }
 }
 
 /** Rebuilds the node's config, as far as the recording contains it. */

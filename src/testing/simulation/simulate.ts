@@ -7,7 +7,7 @@ import { ClusterError } from '../../common/model/cluster-error.ts'
 import { observation } from '../../raft/replication/replica-observer.ts'
 import { withMoment } from './checks/with-moment.ts'
 import { inVirtualTime } from './time/in-virtual-time.ts'
-import { handlers } from '../../common/ports/handler-observer.ts'
+import { withHandlerObserver } from '../../common/ports/handler-observer.ts'
 
 const A_BODY: Rule = {
   ...A_FUNCTION,
@@ -50,23 +50,21 @@ export function simulate<T = void>(options: SimulationOptions, body: (world: Wor
 
 /** Starts a world, runs `body`, and ends the world. */
 export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
-  const { observer } = handlers
-  handlers.observer = world.runStats
+  const run = (): T => {
+    world.start()
+    const result = body(world)
+    if (isPromise(result)) rejectAsyncBody(result)
+    world.end()
+    return result
+  }
   try {
-    return inVirtualTime(world.time, () => {
-      world.start()
-      const result = body(world)
-      if (isPromise(result)) rejectAsyncBody(result)
-      world.end()
-      return result
-    })
+    return withHandlerObserver(world.runStats, () => inVirtualTime(world.time, run))
   } catch (error) {
     throw withMoment(error, world.nowMs, world.seed)
   } finally {
     // Remove the observer of `raftSafety`, or it would also check later replicas that use real
     // disks.
     observation.observer = undefined
-    handlers.observer = observer
     world.warn()
   }
 }

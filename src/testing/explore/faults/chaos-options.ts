@@ -26,6 +26,7 @@ export const DEFAULT_KINDS = [
   'pause',
   'crash',
   'blackout',
+  'power-off',
 ] as const
 
 /** The kinds of faults for protocols that use `local.disk`. */
@@ -65,12 +66,15 @@ export interface ChaosOptions {
   readonly untilMs: number
   /**
    * The kinds of faults to generate. The default is `DEFAULT_KINDS`, which excludes the
-   * `DISK_KINDS`, `late-start` and `skew` (few protocols tolerate skew). `disk-flip`, `disk-wipe` and
+   * `DISK_KINDS` other than `power-off`, `late-start` and `skew` (few protocols tolerate skew). `disk-flip`, `disk-wipe` and
    * `disk-rewind` hit fewer than half of the disks. `disk-small`, which is in neither list, limits
    * a disk to between 64 KiB and 1 MiB.
    */
   readonly kinds?: readonly ChaosKind[] | undefined
-  /** Mean time between the starts of two faults, in milliseconds. Default: 2,000. */
+  /**
+   * Mean time between the starts of two faults, in milliseconds. Default: 2,000, and in half of the
+   * seeds of `explore` at most a tenth of the run.
+   */
   readonly everyMs?: number | undefined
   /**
    * Mean duration of a fault, in milliseconds. Default: 1,000, and some seeds of `explore` hold a
@@ -97,7 +101,7 @@ const ANYTHING: Rule = { expected: 'anything', accepts: () => true }
 /** Upper limit of the time options. Longer runs take hours of real time. */
 const MS_MAX = 2 ** 40
 const KINDS: Rule = {
-  expected: `a list of ${CHAOS_KINDS.join(', ')}`,
+  expected: `a list of ${[...new Set(CHAOS_KINDS)].join(', ')}`,
   accepts: (value) =>
     Array.isArray(value) &&
     value.length > 0 &&

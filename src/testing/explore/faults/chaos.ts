@@ -110,7 +110,7 @@ function swarmProfile(
   random: Random,
   { swarm = true, everyMs = DEFAULT_EVERY_MS, durationMs = 1_000, ...options }: ChaosOptions,
 ): SwarmProfile {
-  const kinds = options.kinds ?? DEFAULT_KINDS
+  const kinds = [...new Set(options.kinds ?? DEFAULT_KINDS)]
   if (!swarm) return { kinds, everyMs, durationMs }
   const selected = kinds.filter(() => random() < 0.5)
   return {

@@ -16,10 +16,9 @@ export class Outages {
   readonly #down = new Set<Pid>()
 
   constructor(world: SimWorld, scenario: Scenario) {
-    const { maxDown = Infinity, isRecovered, spared = [], recoveryFaults } = scenario
+    const { maxDown = Infinity, isRecovered, spared = [] } = scenario
     this.#max = maxDown
     this.#spared = spared
-    if (maxDown === Infinity && !recoveryFaults) return
     const restarted = new Set<Pid>()
     world.trace.subscribe((event) => {
       if (!('pid' in event)) return
@@ -39,6 +38,12 @@ export class Outages {
     return this.#down.has(pid)
   }
 
+  /** Returns whether `maxDown` lets all these nodes be down, beside those that are down already. */
+  allowsDown(pids: readonly Pid[]): boolean {
+    const further = pids.filter((pid) => !this.#down.has(pid))
+    return further.length === 0 || this.#down.size + further.length <= this.#max
+  }
+
   /** Returns whether a fault may happen now. */
   allows(fault: Fault): boolean {
     if (!OF_ONE_NODE.has(fault.type)) return true
@@ -47,7 +52,7 @@ export class Outages {
     // Treat a disk failure as a crash, because a failed sync leads to a restart.
     const failsDisk = fault.type === 'disk' && fault.action === 'fail'
     if (fault.type !== 'crash' && fault.type !== 'power-off' && !failsDisk) return true
-    if (!this.#down.has(pid) && this.#down.size >= this.#max) return false
+    if (!this.allowsDown([pid])) return false
     if (failsDisk) this.#down.add(pid)
     return true
   }

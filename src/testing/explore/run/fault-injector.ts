@@ -23,13 +23,10 @@ export class FaultInjector implements Search {
   readonly #damagedDisks: DamagedDisks
   /** Processes that may have stopped working because a disk sync failed. */
   readonly #failedDisks = new Set<Pid>()
-  /** Processes whose disk has a size limit, which no `room` or `heal` has ended yet. */
-  readonly #smallDisks = new Set<Pid>()
   /** Processes that were restarted after their exit. */
   readonly #restarted = new Set<Pid>()
   /** Processes that must not be restarted for the rest of the run. */
   readonly #gone = new Set<Pid>()
-  #isFaulty = false
   #isHealed = false
 
   constructor(world: SimWorld, commandBus: CommandBus, scenario: Scenario) {
@@ -75,26 +72,14 @@ export class FaultInjector implements Search {
         world.inject(fault)
         return
       case 'heal':
-        if (!this.#isFaulty) return
-        world.inject(fault)
-        this.#isFaulty = false
-        this.#smallDisks.clear()
+        if (world.needsHeal) world.inject(fault)
         return
       case 'disk':
         if (!this.#damagedDisks.allows(fault, world.alive(fault.pid))) return
         if (fault.action === 'fail') this.#failedDisks.add(fault.pid)
-        if (fault.action === 'size') this.#smallDisks.add(fault.pid)
-        if (fault.action === 'room') this.#smallDisks.delete(fault.pid)
-        this.#isFaulty ||= ['slow', 'stall', 'full'].includes(fault.action)
-        world.inject(fault)
-        return
-      case 'call':
-      case 'envelope':
-        this.#isFaulty ||= fault.probability !== undefined
         world.inject(fault)
         return
       default:
-        this.#isFaulty ||= fault.type !== 'reset'
         world.inject(fault)
     }
   }
@@ -107,8 +92,6 @@ export class FaultInjector implements Search {
   healAll({ down = [], isCutOff }: Plan): void {
     this.#isHealed = true
     this.inject({ type: 'heal' })
-    // Remove the size limits of disks, in case the heal was skipped for lack of other faults.
-    for (const pid of this.#smallDisks) this.inject({ type: 'disk', pid, action: 'room' })
     const { pids } = this.#world
     if (!isCutOff) for (const pid of down) this.#gone.add(pid)
     for (const pid of pids) {
@@ -118,13 +101,9 @@ export class FaultInjector implements Search {
       if (this.#skewed.has(pid)) this.inject({ type: 'skew', pid, rate: 1, offsetMs: 0 })
     }
     for (const pid of this.#gone) this.inject({ type: 'crash', pid })
-    // Cut nodes off only if `maxDown` would let each of them crash. That limit includes restarted
+    // Cut nodes off only if `maxDown` would let all of them crash. That limit includes restarted
     // nodes that are still recovering, since recovery may need every node.
-    if (
-      isCutOff &&
-      down.length > 0 &&
-      down.every((pid) => this.outages.allows({ type: 'crash', pid }))
-    )
+    if (isCutOff && down.length > 0 && this.outages.allowsDown(down))
       this.#world.partition(
         down,
         pids.filter((pid) => !down.includes(pid)),

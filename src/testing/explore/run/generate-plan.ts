@@ -5,6 +5,7 @@ import { arrangeAsyncPlan } from '../targeting/arrange-async-plan.ts'
 import { arrangePlan } from '../targeting/arrange-plan.ts'
 import { recoveryStyleOf } from '../targeting/recovery-style.ts'
 import { SKEW, chaos } from '../faults/chaos.ts'
+import { everyMsOf, hasStyle } from '../faults/default-faults.ts'
 import type { Delay } from '../../simulation/faults/fault.ts'
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import { arrangeRounds, isInRounds, withStalledDisks } from '../targeting/rounds.ts'
@@ -64,18 +65,23 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const peers = min + Math.floor(random() * (max - min + 1))
   const healedMs = Math.max(0, untilMs - (scenario.recoveryMs ?? Math.ceil(untilMs / 3)))
   const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
-  // With `envelopeFaults`, prefer a constant network delay. Those faults add their own delays, and
+  // In a style, prefer a constant network delay. Its faults add their own delays, and
   // are easier to time on a steady network.
   const hasRounds = isInRounds(scenario, seed)
   const isOnlyTargeted = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
-  const isSteady =
-    hasRounds || isOnlyTargeted || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
+  const isSteady = hasRounds || isOnlyTargeted || (hasStyle(scenario, seed) && delayRandom() < 0.7)
   const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
   const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
   const generated =
     faults === false
       ? []
-      : chaos(random, { conditions: normal, ...faults, peers, untilMs: healedMs })
+      : chaos(random, {
+          conditions: normal,
+          ...faults,
+          everyMs: faults.everyMs ?? everyMsOf(scenario, seed),
+          peers,
+          untilMs: healedMs,
+        })
   const drift = driftOf(scenario, seed, peers)
   const plan = withNodesDown(scenario, {
     seed,
@@ -92,29 +98,20 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   if (isOnlyTargeted) return { ...commanded, faults: [] }
   if (hasRounds) return withProcessFaults(scenario, arrangeRounds(scenario, commanded))
   let arranged: Plan = commanded
-  if (scenario.envelopeFaults)
+  if (hasStyle(scenario, seed))
     arranged = withStalledDisks(scenario, arrangePlan(scenario, arranged))
   if (scenario.async === true) arranged = arrangeAsyncPlan(scenario, arranged)
   return withProcessFaults(scenario, withEarlyCrashes(withLongOutage(scenario, arranged)))
 }
 
-/** Returns whether the scenario has targeted faults, which are added to a plan while it runs. */
-export function hasTargetedFaults({
-  envelopeFaults,
-  fakeFaults,
-  processFaults,
-}: Scenario): boolean {
-  return Boolean(envelopeFaults) || Boolean(fakeFaults) || Boolean(processFaults)
-}
-
 /**
- * Returns the minimum number of nodes that shrinking must keep. An async scenario defaults to its
- * smallest `peers`: its processes have roles, so even a correct service may fail without one.
+ * Returns the minimum number of nodes that shrinking must keep. The default is the smallest `peers`,
+ * because even a correct protocol may fail with fewer nodes than it was written for.
  */
 export function minPeersOf(scenario: Scenario): number {
   // With `staysDown`, a smaller cluster might have no majority left.
   if (scenario.staysDown) return Math.max(scenario.minPeers ?? 0, peerRange(scenario)[0])
-  return scenario.minPeers ?? (scenario.async === true ? peerRange(scenario)[0] : 2)
+  return scenario.minPeers ?? peerRange(scenario)[0]
 }
 
 /** Minimum length of the fault period in a small plan. */

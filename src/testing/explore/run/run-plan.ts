@@ -19,6 +19,7 @@ import { runAsyncWorld } from '../../simulation/async/simulate-async.ts'
 import { isPromise } from '../../../common/base/built-ins.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { callSiteOf, describeThrown } from '../../simulation/time/call-site.ts'
+import { hasFakeFaults, hasProcessFaults, hasStyle } from '../faults/default-faults.ts'
 import { FaultInjector } from './fault-injector.ts'
 import { type NodeStates, hasStates } from './node-states.ts'
 import { isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
@@ -122,7 +123,7 @@ export function* planRun(
     for (const { name } of plan.commands) runStats.count('command', name, 'sent')
     if (hiddenOutputs !== undefined)
       world.cluster.hidesOutput = (...output) => hiddenOutputs.has(outputName(...output))
-    if (targetedFaults !== undefined && scenario.fakeFaults)
+    if (targetedFaults !== undefined && hasFakeFaults(scenario))
       targetCalls(world, scenario, plan, targetedFaults)
     for (const { atMs, fault } of plan.faults.filter(inTime))
       if (isForOneCall(fault)) world.calls.add(fault, atMs)
@@ -161,9 +162,9 @@ export function* planRun(
       if (rate !== 1)
         world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
-    if (targetedFaults !== undefined && scenario.envelopeFaults)
+    if (targetedFaults !== undefined && hasStyle(scenario, plan.seed))
       targetSavesAndEnvelopes(world, scenario, plan, targetedFaults, injector.outages)
-    if (targetedFaults !== undefined && scenario.processFaults)
+    if (targetedFaults !== undefined && hasProcessFaults(scenario))
       targetProcesses(world, scenario, plan, targetedFaults)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // Inject envelope faults for time 0 at once: a protocol's first envelopes to itself are

@@ -90,12 +90,6 @@ export function checkScenario(call: string, scenario: Scenario): void {
   checkLimitsAndConditions(name, scenario)
   if (scenario.fakeFaults && scenario.async !== true)
     throw invalidArgument(name, ['fakeFaults: fakes need async: true'])
-  if (
-    scenario.isRecovered !== undefined &&
-    scenario.maxDown === undefined &&
-    !scenario.recoveryFaults
-  )
-    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown or recoveryFaults'])
   if (scenario.timingFaults && !scenario.envelopeFaults)
     throw invalidArgument(name, ['timingFaults: it has no effect without envelopeFaults'])
   if (scenario.recoveryFaults && !scenario.envelopeFaults)
@@ -110,7 +104,10 @@ export function checkScenario(call: string, scenario: Scenario): void {
   if (unknown !== undefined)
     throw invalidArgument(name, [`spared: there is no node ${unknown}, the last is ${lastPid}`])
   if (faults) checkFaultOptions(`${name}.faults`, faults)
-  if (scenario.recoveryFaults && recoveryStylesOf(scenario).length === 0)
+  if (recoveryStylesOf(scenario).length > 0) return
+  if (scenario.isRecovered !== undefined && scenario.maxDown === undefined)
+    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown or recoveryFaults'])
+  if (scenario.recoveryFaults)
     throw invalidArgument(name, [
       "recoveryFaults: it has no effect unless the scenario allows crashes and 'delay', or 'timeout' and 'drop'",
     ])

@@ -8,7 +8,6 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Delay, TimedFault } from '../../simulation/faults/fault.ts'
 import { A_STRING, type Rule, checkArgument } from '../../../common/model/check-arguments.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
-import { systemEnvironment } from '../../../common/runtime/system.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
 import { parseDelay, quoted, renderDelay } from '../../simulation/faults/fault-parts.ts'
 import { parseFault, renderFault } from '../../simulation/faults/fault-syntax.ts'
@@ -125,8 +124,7 @@ export function parsePlan(line: string): Plan {
   const settings = new Map<string, number>()
   let delay: Delay | undefined
   let drift: readonly number[] | undefined
-  let lost: Pick<Plan, 'down' | 'isCutOff'> = {}
-  let lostPart: string | undefined
+  const away = { down: [] as Pid[], 'cut-off': [] as Pid[] }
   const faults: TimedFault[] = []
   const commands: PlanCommand[] = []
   for (const raw of line.split(';')) {
@@ -148,10 +146,8 @@ export function parsePlan(line: string): Plan {
     } else if (DRIFT.test(part)) {
       drift = part.slice('drift '.length).split(',').map(Number)
     } else if (DOWN.test(part)) {
-      if (lostPart !== undefined && lostPart !== part) warnOfBoth(lostPart, part)
-      lostPart = part
       const [word, pids = ''] = part.split(' ')
-      lost = { down: pids.split(',').map(Number), ...(word === 'cut-off' && { isCutOff: true }) }
+      away[word as keyof typeof away].push(...pids.split(',').map(Number))
     } else if (part !== '') {
       throw invalidPlan(`unknown part of a plan: ${quoted(part)}`)
     }
@@ -162,24 +158,23 @@ export function parsePlan(line: string): Plan {
     return value
   }
   const healedMs = settings.get('healed')
+  const down = [...new Set([...away.down, ...away['cut-off']])]
+  const isCutOff = away['cut-off'].length > 0
+  // A plan has one way to lose nodes. If its line has both, crash the nodes of `down` after the heal.
+  for (const pid of isCutOff ? away.down : [])
+    faults.push({ atMs: (healedMs ?? 0) + 0.001, fault: { type: 'crash', pid } })
   return {
     seed: required('seed'),
     peers: required('peers'),
     untilMs: required('until'),
     ...(healedMs === undefined ? {} : { healedMs }),
-    ...lost,
+    ...(down.length === 0 ? {} : { down }),
+    ...(isCutOff ? { isCutOff } : {}),
     ...(delay === undefined ? {} : { delay }),
     ...(drift === undefined ? {} : { drift }),
     faults,
     commands,
   }
-}
-
-function warnOfBoth(first: string, second: string): void {
-  systemEnvironment.warn?.(
-    `a plan has both ${quoted(first)} and ${quoted(second)}, but only the last counts: ` +
-      'list all nodes in one part, such as "down 1,2"',
-  )
 }
 
 function parseCommand(atMs: number, match: RegExpExecArray, part: string): PlanCommand {

@@ -11,12 +11,7 @@ import type { Scenario } from '../scenario.ts'
 import type { Violation } from '../../simulation/world.ts'
 import { ddmin } from './ddmin.ts'
 import { seedsLike } from '../targeting/turnover-tactics.ts'
-import {
-  generateCalmPlan,
-  generateSmallPlan,
-  hasTargetedFaults,
-  minPeersOf,
-} from '../run/generate-plan.ts'
+import { generateCalmPlan, generateSmallPlan, minPeersOf } from '../run/generate-plan.ts'
 import {
   FAULT_CATEGORIES,
   truncateAtViolation,
@@ -497,9 +492,7 @@ class Shrinker {
           ? generateCalmPlan(this.#scenario, like.next().value, endsAtHeal)
           : generateSmallPlan(this.#scenario, seed)
       const plan = this.#original ? withoutLateCommands(small, this.#original.plan) : small
-      const failing = hasTargetedFaults(this.#scenario)
-        ? yield* this.#runTargeted(plan)
-        : yield* this.#run(plan)
+      const failing = yield* this.#runTargeted(plan)
       if (failing !== undefined) starts.push(failing)
     }
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)

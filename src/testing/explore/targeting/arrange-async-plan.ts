@@ -1,6 +1,7 @@
 /** Adjusts the plan of an async scenario, to interrupt a service while a command is half done. */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
+import { hasFakeFaults } from '../faults/default-faults.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
 import { allowedKinds } from './tactics.ts'
@@ -19,7 +20,7 @@ export function arrangeAsyncPlan(scenario: Scenario, plan: Plan): Plan {
   const { healedMs = plan.untilMs } = plan
   const [crowd, gapMs, strike] = [oneOf(0, 0.5, 0.8), oneOf(5, 30, 150), oneOf(0, 0, 0, 0.4)]
   let previousMs = Infinity
-  const commands = !scenario.fakeFaults
+  const commands = !hasFakeFaults(scenario)
     ? plan.commands
     : plan.commands
         .toSorted((a, b) => a.atMs - b.atMs)

@@ -7,7 +7,10 @@ import type { Scenario } from '../scenario.ts'
 import { allowedKinds, crashKindOf } from './tactics.ts'
 
 const SEED_OFFSET = 67 * 2 ** 40
-/** The fraction of seeds per recovery style. At least a quarter is left for the other styles. */
+/**
+ * The fraction of seeds for all recovery styles together, or with `recoveryFaults: true` for each.
+ * At least a quarter is left for the other styles.
+ */
 const SHARE = 0.25
 
 /**
@@ -18,7 +21,7 @@ type RecoveryStyle = 'stragglers' | 'comeback' | 'successors'
 
 /** Returns the styles whose faults a scenario allows. */
 export function recoveryStylesOf(scenario: Scenario): readonly RecoveryStyle[] {
-  if (!scenario.recoveryFaults) return []
+  if (!(scenario.recoveryFaults ?? scenario.envelopeFaults)) return []
   const allowed = allowedKinds(scenario)
   const styles: RecoveryStyle[] = []
   if (allowed.has('delay') && crashKindOf(allowed) && scenario.maxDown !== 0)
@@ -32,5 +35,7 @@ export function recoveryStylesOf(scenario: Scenario): readonly RecoveryStyle[] {
 
 /** Returns the recovery style of a seed, if it has one. */
 export function recoveryStyleOf(scenario: Scenario, seed: number): RecoveryStyle | undefined {
-  return recoveryStylesOf(scenario)[Math.floor(seededRandom(seed + SEED_OFFSET)() / SHARE)]
+  const styles = recoveryStylesOf(scenario)
+  const share = scenario.recoveryFaults === true ? SHARE : SHARE / styles.length
+  return styles[Math.floor(seededRandom(seed + SEED_OFFSET)() / share)]
 }

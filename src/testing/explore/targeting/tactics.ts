@@ -1,5 +1,5 @@
 /**
- * The fault styles of `envelopeFaults`. A bug in a quorum protocol needs several faults that fit
+ * The styles of targeted faults. A bug in a quorum protocol needs several faults that fit
  * together, which independent random choices rarely produce. So each seed follows one style, and
  * randomizes only its details.
  */
@@ -220,10 +220,10 @@ export function allowedKinds({
   timingFaults,
   faults = {},
 }: Scenario): ReadonlySet<string> {
-  const ofEnvelopes = Array.isArray(envelopeFaults) ? envelopeFaults : ENVELOPE_KINDS
+  const ofEnvelopes = envelopeFaults === true ? ENVELOPE_KINDS : envelopeFaults || []
   const kinds = faults === false ? [] : (faults.kinds ?? PROCESS_KINDS)
   const ofProcesses = kinds.map((kind) => (kind === 'blackout' ? 'crash' : kind))
-  const ofTiming = timingFaults === true ? TIMING_KINDS : timingFaults || []
+  const ofTiming = timingFaults === true ? TIMING_KINDS : timingFaults || ['disk-stall']
   return new Set([
     ...ofEnvelopes,
     ...ofTiming,

@@ -23,6 +23,7 @@ import {
 } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import { answersEveryCall } from '../../log-checks/answers-every-call.ts'
 import { type AppliedEntry, oneEntryPerIndex } from '../../log-checks/one-entry-per-index.ts'
 import { type CallRecord, recordCalls } from '../../log-checks/record-calls.ts'
@@ -71,6 +72,7 @@ export interface RegisterWorkloadOptions<Output = unknown> {
 }
 
 const NAME = 'registerWorkload'
+const ANSWERED_IN_TIME = 'a call is answered before the faults end'
 /** Default of `retryMs` with `appliedOf`: about one election timeout in the Raft paper. */
 const RETRY_MS = 300
 /**
@@ -104,7 +106,8 @@ type Answer = { readonly id: number; readonly value?: unknown }
 /**
  * Returns the `protocol`, `commands` and `checks` of a scenario in which clients read and write one
  * register. Each seed draws from 3 to 60 calls, how they bunch, and to which nodes they go. The checks
- * demand linearizability, an answer to every call, and of a log the same entry at each index.
+ * demand linearizability, an answer to every call, and of a log the same entry at each index. In
+ * some seed, a call must be answered before the faults end.
  *
  * ```ts
  * const workload = registerWorkload({
@@ -125,6 +128,8 @@ export function registerWorkload<Output>(
     throw invalidArgument(NAME, ['pass either appliedOf, for a log, or answerOf'])
   /** The outputs of the workload's own clients, which must not be passed to `appliedOf`. */
   const records = new WeakSet<object>()
+  const isAnswer = (event: TraceEvent): boolean =>
+    event.type === 'output' && records.has(event.value as object) && 'answer' in Object(event.value)
   return {
     commands: (random, plan) => {
       const own = options.commands?.(random, plan) ?? []
@@ -186,6 +191,10 @@ export function registerWorkload<Output>(
       if (appliedOf) world.check('agreement', oneEntryPerIndex(entryOf))
       world.check('linearizable', linearizableUniqueWrites)
       answersEveryCall(world, plan)
+      const { healedMs = 0 } = plan
+      // Calls that are all answered after the heal say little about the protocol under faults.
+      if (healedMs > 0)
+        world.sometimes(ANSWERED_IN_TIME, (event) => event.atMs < healedMs && isAnswer(event))
       return options.checks?.(world as AsyncWorld<Output | CallRecord>, plan)
     },
   }

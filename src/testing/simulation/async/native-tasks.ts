@@ -16,7 +16,9 @@ export type Owner = TimedProcess | 'test' | 'fake' | 'outside'
 
 /** The property in which a promise or a tick stores its owner. */
 export const OWNER = Symbol('owner')
-export type Owned = { [OWNER]?: Owner }
+/** The property in which a promise of the test or of a fake stores the identity of its run. */
+const RUN = Symbol('run')
+export type Owned = { [OWNER]?: Owner; [RUN]?: symbol }
 
 const CONTINUATIONS_MAX = 1_000_000
 
@@ -44,6 +46,8 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   readonly #microtasks: MicrotaskQueue
   readonly #observer: TaskObserver
   readonly #previous: Owner[] = []
+  /** The identity of this run. It is a symbol, so that a promise retains nothing of the run. */
+  readonly #run = Symbol('run')
   #lastLeft: Owner = 'test'
   /** The current owner when neither a process nor `outside` code is running. */
   #role: 'test' | 'fake' = 'test'
@@ -88,14 +92,12 @@ export class NativeTasks implements NativeQueue, QueueObserver {
     this.#continuations = 0
   }
 
-  /**
-   * Returns which run created a promise, if that is known. A promise of the test or of a fake
-   * counts as this run's, even if an earlier run created it.
-   */
+  /** Returns which run created a promise, if that is known. */
   originOf(promise: object): 'this run' | 'an earlier run' | 'unknown' {
-    const owner = (promise as Owned)[OWNER]
+    const { [OWNER]: owner, [RUN]: run = this.#run } = promise as Owned
     if (owner === undefined) return 'unknown'
-    return typeof owner === 'string' || owner.isOf(this.#microtasks) ? 'this run' : 'an earlier run'
+    const isOfThisRun = typeof owner === 'string' ? run === this.#run : owner.isOf(this.#microtasks)
+    return isOfThisRun ? 'this run' : 'an earlier run'
   }
 
   as<T>(owner: Owner, work: () => T): T {
@@ -139,7 +141,8 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   #onCreated(type: string, resource: object): void {
     if (this.#isUnowned) return
     if (type === 'PROMISE' || type === 'TickObject' || type === 'Microtask') {
-      ;(resource as Owned)[OWNER] = this.owner
+      const owner = ((resource as Owned)[OWNER] = this.owner)
+      if (owner === 'test' || owner === 'fake') (resource as Owned)[RUN] = this.#run
       this.isPending = true
     } else if (this.#isOutside) return
     else if (type === 'Timeout' || type === 'Immediate') this.#observer.onTimer(type, resource)

@@ -7,7 +7,8 @@ import type { Replacements } from '../time/replacements.ts'
 import type { NativeTasks } from './native-tasks.ts'
 
 interface Wait {
-  readonly process: SimProcess
+  /** The process that waits. Undefined for a fake. */
+  readonly process: SimProcess | undefined
   readonly isOfEarlierRun: boolean
   readonly site: { readonly stack?: string }
 }
@@ -23,12 +24,14 @@ export class OutsideWaits {
       init: (promise, parent: Promise<unknown> | undefined) => {
         if (parent === undefined) return
         const { owner } = tasks
-        const origin = typeof owner === 'string' ? 'this run' : tasks.originOf(parent)
-        if (origin === 'this run') return
+        if (owner === 'test' || owner === 'outside') return
+        const origin = tasks.originOf(parent)
+        if (origin === 'this run' || (owner === 'fake' && origin === 'unknown')) return
         const site = {}
         Error.captureStackTrace(site)
         const isOfEarlierRun = origin === 'an earlier run'
-        this.#waits.set(promise, { process: owner as SimProcess, isOfEarlierRun, site })
+        const process = owner === 'fake' ? undefined : (owner as SimProcess)
+        this.#waits.set(promise, { process, isOfEarlierRun, site })
       },
       before: (promise) => void (this.#waits.size > 0 && this.#waits.delete(promise)),
     })
@@ -43,16 +46,16 @@ export class OutsideWaits {
   /**
    * Throws if a process still awaits a promise from before the run. Call it at the end of the run.
    * A handler may deliberately await a test's promise that never settles, so such a promise counts
-   * only while the process is starting. A promise that a process of an earlier run created always
-   * counts.
+   * only while the process is starting. A promise that an earlier run created always counts, also if
+   * a fake awaits it.
    * @throws ClusterError `NONDETERMINISTIC`
    */
   check(): void {
     for (const { process, isOfEarlierRun, site } of this.#waits.values()) {
-      if (!isOfEarlierRun && !(process.alive && process.isStarting)) continue
+      if (!isOfEarlierRun && !(process?.alive && process.isStarting)) continue
       const lines = (site.stack ?? '').split('\n').slice(1)
       const where = userLine(lines.filter((line) => !isOwn(line))) ?? 'in its protocol'
-      const what = `process ${process.pid} is stalled: it waits for a promise`
+      const what = `${process ? `process ${process.pid}` : 'a fake'} is stalled: it waits for a promise`
       if (isOfEarlierRun)
         throw nondeterminismError(
           `${what} that an earlier run left pending, such as a lock,`,

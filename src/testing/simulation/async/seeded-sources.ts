@@ -5,7 +5,7 @@ import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { isOwn } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
 import { type Target, forwardTo } from '../time/saved-references.ts'
-import { PackageState, callerFile } from './package-state.ts'
+import { PackageState, callerFile, packageOf } from './package-state.ts'
 
 /**
  * What `performance.now()` returns at time 0. A real clock is never 0, and packages treat 0 as
@@ -20,9 +20,8 @@ type Done = (error: null, value: unknown) => void
 /**
  * Replaces `Math.random` and the random functions of `crypto` with seeded ones.
  *
- * Each pair of process and calling file name has its own sequence. So a package that keeps
- * pregenerated numbers between runs, as one in NestJS does, cannot shift the numbers of files with
- * other names.
+ * Each pair of process and calling file has its own sequence. So a package that keeps pregenerated
+ * numbers between runs, as one in NestJS does, cannot shift the numbers of other files.
  * @param ownerName returns a key for the seed and the current process
  */
 export function seedRandomSources(
@@ -31,6 +30,20 @@ export function seedRandomSources(
   fail: (error: Error) => void,
 ): void {
   const sequences = new Map<string, Random>()
+  /** How many files of each name have drawn numbers, such as two `index` files in different folders. */
+  const namesakes = new Map<string, number>()
+  const sequenceOf = (file: string): Random => {
+    // Use one sequence for all of this library, because its bundled files may change.
+    const key = `${ownerName()} ${isOwn(file) ? '' : file}`
+    const known = sequences.get(key)
+    if (known !== undefined) return known
+    const name = `${ownerName()} ${nameOf(file)}`
+    const earlier = namesakes.get(name) ?? 0
+    const sequence = seededRandom(crc32(name, earlier))
+    namesakes.set(name, earlier + 1)
+    sequences.set(key, sequence)
+    return sequence
+  }
   const packages = new PackageState(replacements, ownerName)
   const replace = (object: object, key: string, target: Target): void => {
     const replaced = (...args: unknown[]): unknown => target(args, replaced)
@@ -40,16 +53,11 @@ export function seedRandomSources(
   const seeded = (object: object, key: string, draw: Draw): void =>
     replace(object, key, (args, below) => {
       const file = callerFile(below)
-      const name = `${ownerName()} ${nameOf(file)}`
-      if (!sequences.has(name)) sequences.set(name, seededRandom(crc32(name)))
       // Never treat an argument of `Math.random` as a callback: it may be passed to `map` or
       // `then`.
       const done =
         object !== Math && typeof args.at(-1) === 'function' ? (args.pop() as Done) : undefined
-      const value = draw(
-        packages.sequenceFor(file, sequences.get(name) as Random),
-        ...(args as never[]),
-      )
+      const value = draw(packages.sequenceFor(file, sequenceOf(file)), ...(args as never[]))
       const error = packages.onDrawn(file, value)
       if (error !== undefined) throw (fail(error), error)
       return done === undefined ? value : process.nextTick(done, null, value)
@@ -94,11 +102,11 @@ function integer(random: Random, first: number, second?: number): number {
   return min + Math.floor(random() * (max - min))
 }
 
-/** Returns a file's name without folder and extension, which differ between builds. */
+/** Returns a file's package and name. Its folder and extension differ between builds. */
 function nameOf(file: string): string {
-  // Use one name for all of this library, because the names of its bundled files may change.
   if (isOwn(file)) return 'rx-cluster'
-  return /([^/\\.]*)[^/\\]*$/.exec(file)?.[1] ?? ''
+  const name = /([^/\\.]*)[^/\\]*$/.exec(file)?.[1] ?? ''
+  return `${packageOf(file)?.replace('\\', '/') ?? ''}${name}`
 }
 
 /** Replaces `performance.now`, `process.hrtime`, `process.uptime` and `AbortSignal.timeout`. */

@@ -11,7 +11,7 @@ import type { OutgoingEnvelope } from '../../../common/model/envelope.ts'
 import { SimWorld } from '../sim-world.ts'
 import type { MarbleRunner } from '../../marbles/command.ts'
 import { inVirtualTime } from '../time/in-virtual-time.ts'
-import { handlers } from '../../../common/ports/handler-observer.ts'
+import { withHandlerObserver } from '../../../common/ports/handler-observer.ts'
 import { checkFault } from '../faults/check-fault.ts'
 import { parseNodeAction } from './node-actions.ts'
 import { withCurrentWords } from './stored-words.ts'
@@ -100,17 +100,13 @@ function runClusterTest(
     world.network.tap = undefined
     world.end()
   }
-  const { observer } = handlers
-  handlers.observer = world.runStats
   try {
-    inVirtualTime(world.time, run)
+    withHandlerObserver(world.runStats, () => inVirtualTime(world.time, run))
   } catch (error) {
     if (world.warning === undefined) throw error
     // Leave out the advice on `strict`, which a marble test cannot set.
     const { name, problem, remedy } = world.warning
     throw marbleProblem(`${name}: ${problem}. ${remedy}`)
-  } finally {
-    handlers.observer = observer
   }
   world.warn(`in the marble test "${escapeText(test.title)}", `)
   return recorder.toPart(test, fromMs, frames)

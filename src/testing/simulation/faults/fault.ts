@@ -210,3 +210,16 @@ export function lateStartsIn(faults: readonly TimedFault[]): readonly Pid[] {
 export function crashLosing(pid: Pid, losing: readonly Pid[]): Fault {
   return losing.length === 0 ? { type: 'crash', pid } : { type: 'crash', pid, losing }
 }
+
+/** Returns whether a fault lasts until a `heal`, unless another fault ends it. */
+export function lastsUntilHeal(fault: Fault): boolean {
+  switch (fault.type) {
+    case 'envelope':
+    case 'call':
+      return fault.probability !== undefined
+    case 'disk':
+      return ['slow', 'stall', 'full', 'size', 'fail'].includes(fault.action)
+    default:
+      return ['partition', 'cut', 'shape', 'isolate'].includes(fault.type)
+  }
+}

@@ -40,8 +40,12 @@ export class SimChannel {
   readonly #medium: Medium
   readonly #from: Pid
   readonly #to: Pid
-  /** Packets that wait while the path is blocked; undefined if none, which is the usual case. */
+  /** Packets that were sent while the path was blocked; undefined if none, which is the usual case. */
   #held: Packet[] | undefined = undefined
+  /** Packets that were in transit when the path became blocked. They precede all other packets. */
+  #stopped: Packet[] | undefined = undefined
+  /** The number of packets in transit, of the current generation. */
+  #onWire = 0
   /** The earliest arrival time of the next in-order packet, so that it overtakes no other. */
   #lastArrivalMs = 0
   /** When the earlier packets will have been transmitted, given the bandwidth limit. */
@@ -60,35 +64,38 @@ export class SimChannel {
   }
 
   send(packet: Packet): void {
-    if (this.#held !== undefined || this.blocked) this.#hold(packet)
+    if (this.#held !== undefined || this.blocked) (this.#held ??= []).push(packet)
     else this.#transmit(packet)
   }
 
   /** Delivers or holds a packet, unless `discard` was called after the packet was sent. */
   arrive(packet: Packet, generation: number): void {
     if (generation !== this.#generation) return
+    this.#onWire--
     // Hold the packet if the path became blocked in transit: TCP would retransmit it later.
-    if (this.#held !== undefined || this.blocked) this.#hold(packet)
-    else packet.arrive()
+    if (this.blocked) return void (this.#stopped ??= []).push(packet)
+    const stopped = this.#stopped
+    if (stopped === undefined) return packet.arrive()
+    this.#stopped = undefined
+    for (const one of [...stopped, packet]) if (generation === this.#generation) one.arrive()
   }
 
-  /** Sends the held packets, unless the path is still blocked. */
+  /** Sends the waiting packets, unless the path is still blocked. */
   resume(): void {
-    const held = this.#held
-    if (held === undefined || this.blocked) return
+    if (this.blocked) return
+    const packets = this.#held ?? []
     this.#held = undefined
-    for (const packet of held) this.#transmit(packet)
+    // If later packets are still in transit, `arrive` delivers the stopped ones ahead of them.
+    const stopped = this.#onWire === 0 ? this.#stopped : undefined
+    if (stopped !== undefined) this.#stopped = undefined
+    for (const packet of stopped?.concat(packets) ?? packets) this.#transmit(packet)
   }
 
   /** Drops all packets that have not arrived. */
   discard(): void {
     this.#generation++
-    this.#held = undefined
-  }
-
-  #hold(packet: Packet): void {
-    this.#held ??= []
-    this.#held.push(packet)
+    this.#onWire = 0
+    this.#held = this.#stopped = undefined
   }
 
   #transmit(packet: Packet): void {
@@ -115,6 +122,7 @@ export class SimChannel {
       atMs = Math.max(atMs, this.#lastArrivalMs)
       this.#lastArrivalMs = atMs
     }
+    this.#onWire++
     clock.schedule(toMicros(atMs), new PacketOnWire(this, packet, this.#generation))
   }
 }

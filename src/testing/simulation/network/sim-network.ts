@@ -77,7 +77,7 @@ export class SimNetwork implements ConnectionHost {
   conditionsChanged(): void {
     for (const connection of this.#connections) {
       connection.resume()
-      if (connection.blocked) this.#breakAfterSilence(() => connection.blocked, [connection])
+      if (connection.blocked) this.#breakAfterSilence(() => connection.blocked, connection)
     }
   }
 
@@ -86,8 +86,9 @@ export class SimNetwork implements ConnectionHost {
    * the process has resumed by then.
    */
   processPaused(process: SimProcess): void {
-    const connections = [...this.#connections].filter((connection) => connection.touches(process))
-    this.#breakAfterSilence(() => process.alive && process.paused, connections)
+    const isPaused = (): boolean => process.alive && process.paused
+    for (const connection of this.#connections)
+      if (connection.touches(process)) this.#breakAfterSilence(isPaused, connection)
   }
 
   /** Removes the listeners of a dead process, and ends its connections. */
@@ -105,16 +106,18 @@ export class SimNetwork implements ConnectionHost {
     }
   }
 
-  #breakAfterSilence(isSilent: () => boolean, connections: readonly SimConnection[]): void {
-    const sinceMs = this.clock.nowMs
-    for (const connection of connections) {
-      const before = { ...connection.lastReceivedMs }
-      this.clock.at(sinceMs + SILENCE_TIMEOUT_MS, () => {
-        const { listener, dialer } = connection.lastReceivedMs
-        const isListenerSilent = listener === before.listener || connection.isDialerCutOff
-        const isStillSilent = isSilent() && dialer === before.dialer && isListenerSilent
-        if (isStillSilent) connection.sever('no frame arrived for 6 s')
-      })
-    }
+  #breakAfterSilence(
+    isSilent: () => boolean,
+    connection: SimConnection,
+    sinceMs = this.clock.nowMs,
+  ): void {
+    this.clock.at(sinceMs + SILENCE_TIMEOUT_MS, () => {
+      if (!isSilent()) return
+      const { listener, dialer } = connection.lastReceivedMs
+      const heardMs = connection.isDialerCutOff ? dialer : Math.max(listener, dialer)
+      // Count again from the last frame, which may have been in flight when the fault began.
+      if (heardMs > sinceMs) this.#breakAfterSilence(isSilent, connection, heardMs)
+      else connection.sever('no frame arrived for 6 s')
+    })
   }
 }
