@@ -19,8 +19,6 @@ export const raftScenario = (protocol: typeof raft): Scenario => ({
   peers: 3,
   untilMs: 6_000,
   recoveryMs: 3_000,
-  strict: true,
-  processFaults: true,
   envelopeFaults: true,
   timingFaults: true,
   staysDown: 1,

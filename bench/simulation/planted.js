@@ -221,7 +221,7 @@ async function passesIn(correct) {
 
 /** @param passes returns whether the plan of a failure passes without the bug */
 async function exploreFor(passes, { explore, shrink, ...options }) {
-  const { failure } = await explore({ ...options, shrink: shrink.runs > 0 && shrink, progress: false })
+  const { failure } = await explore({ ...options, shrink: shrink.runs > 0 && shrink, progress: false, throwOnFailure: false })
   if (failure === undefined) return undefined
   return {
     seed: failure.seed,

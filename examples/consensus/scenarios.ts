@@ -9,11 +9,8 @@ import type { twoPhaseCommit } from './two-phase-commit.ts'
 
 const BASE = {
   peers: 3,
-  minPeers: 3,
   untilMs: 6_000,
   recoveryMs: 3_000,
-  strict: true,
-  processFaults: true,
   envelopeFaults: true,
   staysDown: 1,
 }

@@ -30,13 +30,12 @@ async function failedCheck(changes: Partial<Scenario>, atMs = 50, seeds = 5) {
     peers: 3,
     untilMs: 3_000,
     faults: { everyMs: 300 },
-    processFaults: true,
     commands: () => [{ atMs, pid: 1, name: 'tea' }],
     protocol: gossip(rx.NEVER),
     checks,
     ...changes,
   }
-  const { failure } = await explore({ scenario, seeds, shrink: false, progress: () => {} })
+  const { failure } = await explore({ scenario, seeds, shrink: false, progress: () => {}, throwOnFailure: false })
   return failure?.violation.check
 }
 

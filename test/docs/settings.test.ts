@@ -85,7 +85,7 @@ it('a setting that is dropped fails no strict search', async () => {
     strict: { allow: ['no checks'] },
     protocol: async () => void (await createNode({ peers }, 1, { maxStallMs: 2_000 })),
   }
-  const result = await explore({ scenario, seeds: 2 })
+  const result = await explore({ scenario, seeds: 2, throwOnFailure: false })
   expect(JSON.stringify(result)).toContain('maxStallMs is not applied')
   expect(result.failure).toBeUndefined()
 })

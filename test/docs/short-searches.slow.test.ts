@@ -24,7 +24,7 @@ type Name = keyof typeof SOURCES
 async function search(name: Name, seeds: number, ...edits: readonly Edit[]) {
   const source = `${SOURCES[name].split('const { failure')[0]}\nexport { scenario }`
   const { scenario } = await importSample<{ scenario: Scenario }>(source, ...edits)
-  return explore({ scenario, seeds, shrink: false, progress: () => {} })
+  return explore({ scenario, seeds, shrink: false, progress: () => {}, throwOnFailure: false })
 }
 
 const SAVED_VOTE: readonly Edit[] = [

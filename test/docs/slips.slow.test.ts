@@ -27,7 +27,7 @@ async function search(name: Name, find = '', replacement = '', changes: Partial<
   mkdirSync(folder, { recursive: true })
   writeFileSync(`${folder}/${name}.js`, transformSync('a.ts', SOURCES[name].replace(find, replacement)).code)
   const { default: scenario } = await import(/* @vite-ignore */ pathToFileURL(`${folder}/${name}.js`).href)
-  return explore({ scenario: { ...scenario, ...changes }, seeds, shrink: false, progress: () => {} })
+  return explore({ scenario: { ...scenario, ...changes }, seeds, shrink: false, progress: () => {}, throwOnFailure: false })
 }
 
 it.each(Object.keys(SOURCES) as Name[])('the healthy %s has no warning and no hint', async (name) => {

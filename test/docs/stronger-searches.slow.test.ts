@@ -24,7 +24,7 @@ function search(file: string, ...edits: (readonly [string, string])[]) {
     join(cwd, 'search.js'),
     `import { explore } from 'rx-cluster/testing'
     import scenario from './${file}'
-    const { failure, report: { hints } } = await explore({ scenario, seeds: 100, shrink: false })
+    const { failure, report: { hints } } = await explore({ scenario, seeds: 100, shrink: false, throwOnFailure: false })
     console.log(JSON.stringify({ check: failure?.violation.check, hints }))`,
   )
   return JSON.parse(run('search.js', ...edits).stdout) as { check?: string }
@@ -43,7 +43,7 @@ it('a forgotten vote is a contradiction in more seeds than it is a disagreement'
     const counts = [0, 0]
     for (const [at, scenario] of [plain, consistent].entries())
       for (let firstSeed = 1; firstSeed <= 30; firstSeed++)
-        if ((await explore({ scenario, firstSeed, seeds: 1, shrink: false })).failure) counts[at]++
+        if ((await explore({ scenario, firstSeed, seeds: 1, shrink: false, throwOnFailure: false })).failure) counts[at]++
     console.log(JSON.stringify(counts))`,
   )
   const [disagreements, contradictions] = JSON.parse(run('count.js', FORGETS).stdout)

@@ -33,7 +33,7 @@ it('Figure 8 is the same story under every seed, and fails without the commit ru
 })
 
 it('the example passes a short search, in which calls are answered', async () => {
-  const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 15, progress: false })
+  const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 15, progress: false, throwOnFailure: false })
   expect([failure?.toString(), coverage['a call is answered']]).toEqual([undefined, 15])
 })
 
@@ -112,7 +112,7 @@ it('the tutorial quotes the example, and finds Figure 8', () => {
 })
 
 it("the tutorial's search of 200 seeds tries both partitions and pauses", async () => {
-  const { failure, report } = await explore({ scenario: raftScenario, seeds: 200, progress() {} })
+  const { failure, report } = await explore({ scenario: raftScenario, seeds: 200, progress() {}, throwOnFailure: false })
   expect(failure).toBeUndefined()
   expect(report.text).not.toContain('not tried')
 })

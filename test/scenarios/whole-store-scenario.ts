@@ -83,7 +83,6 @@ export const wholeStoreScenario: Scenario = {
   minPeers: 4,
   untilMs: UNTIL_MS,
   recoveryMs: RECOVERY_MS,
-  processFaults: true,
   faults: {
     kinds: [...DEFAULT_KINDS, ...DISK_KINDS].filter((kind) => !FORGETFUL.has(kind)),
     everyMs: 800,

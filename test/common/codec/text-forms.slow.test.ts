@@ -41,7 +41,7 @@ async function diagramOf(content: Content): Promise<string> {
   const checks: Scenario['checks'] = (world) =>
     world.check('never', (trace) => trace.pipe(filter(({ type }) => type === 'output'), map(() => 'an output')))
   const scenario = { peers: 2, untilMs: 100, faults: false as const, protocol: sending(content), checks }
-  return (await explore({ scenario, seeds: 1, shrink: false, progress: false })).failure!.marbles
+  return (await explore({ scenario, seeds: 1, shrink: false, progress: false, throwOnFailure: false })).failure!.marbles
 }
 
 it.each([

@@ -23,7 +23,7 @@ describe('a replicated map is linearizable and recovers', () => {
     ['where the operator makes mistakes', mistakesScenario, SEEDS / 2],
     ['where clocks differ, and reads trust a lease', leasesScenario, SEEDS / 2],
   ])('%s', async (_, scenario, count) => {
-    const { failure, seeds } = await explore({ scenario, seeds: count, progress: false })
+    const { failure, seeds } = await explore({ scenario, seeds: count, progress: false, throwOnFailure: false })
     if (failure !== undefined) throw new Error(`${failure}`)
     expect(seeds).toBe(count)
   })

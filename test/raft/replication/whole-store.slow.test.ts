@@ -15,6 +15,7 @@ it('answers, watches, leases and locks of all clients fit together', async () =>
     scenario: wholeStoreScenario,
     seeds: 10,
     progress: showLongRun,
+    throwOnFailure: false,
   })
   if (failure !== undefined) throw new Error(`${failure}`)
   expect(seeds).toBe(10)

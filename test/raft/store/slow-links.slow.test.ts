@@ -15,7 +15,7 @@ it.each([{ bytesPerSecond: 50_000 }, { delayMs: 300 }, { syncMs: 1_500 }])(
   'elects, commits and catches up in time with %j',
   async (speed) => {
     const scenario = slowStore({ ...FAST, ...speed })
-    const { failure } = await explore({ scenario, seeds: 1, progress: false, shrink: false })
+    const { failure } = await explore({ scenario, seeds: 1, progress: false, shrink: false, throwOnFailure: false })
     expect(failure?.toString()).toBeUndefined()
   },
 )
@@ -26,7 +26,7 @@ it.each([
   ['notices a link that has become longer', 309],
   ['notices a link that has grown by the time that its queue may take', 1175],
 ])('%s', async (_, firstSeed) => {
-  const { failure } = await explore({ scenario: slowStore(), seeds: 1, firstSeed, progress: false, shrink: false })
+  const { failure } = await explore({ scenario: slowStore(), seeds: 1, firstSeed, progress: false, shrink: false, throwOnFailure: false })
   expect(failure?.toString()).toBeUndefined()
 })
 

@@ -55,7 +55,6 @@ export function asyncScenario({ peers, names, main, judge }: Setup): Scenario {
     minPeers: peers,
     untilMs: HEALED_MS + 2_000,
     recoveryMs: 2_000,
-    processFaults: true,
     commands: (random) =>
       Array.from({ length: 14 }, (_, at) => ({
         // In bursts, so that they meet.

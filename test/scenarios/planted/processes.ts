@@ -3,7 +3,7 @@ import * as rx from 'rxjs'
 import { BROADCAST, majority, withSelf } from '../../../src/index.ts'
 import type { Plan, Scenario, World } from '../../../src/testing.ts'
 
-const BASE = { peers: 3, minPeers: 3, untilMs: 3_000, processFaults: true }
+const BASE = { peers: 3, minPeers: 3, untilMs: 3_000 }
 
 /** Checks that the nodes end with the same outputs. @param isCrashFinal excuses nodes that have crashed */
 function checkSameOutputs(world: World, { healedMs }: Plan, isCrashFinal: boolean): void {

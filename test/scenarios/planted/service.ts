@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Scenario } from '../../../src/testing.ts'
 
-export const SETTINGS = { async: true, untilMs: 10_000, fakeFaults: true } satisfies Partial<Scenario>
+export const SETTINGS = { async: true, untilMs: 10_000 } satisfies Partial<Scenario>
 
 /** Returns a time for a command, as the how-to draws it. */
 export const someTime = (random: () => number): number => 100 + random() * 5_000

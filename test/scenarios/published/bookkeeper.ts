@@ -118,8 +118,6 @@ function noLostEntry(trace: rx.Observable<TraceEvent<Output>>) {
 
 /** A short run, in which two appends and the recovery begin within 10 ms. */
 export const bookKeeper = (edition: Edition): Scenario<Call, Output> => ({
-  strict: true,
-  processFaults: true,
   envelopeFaults: true,
   peers: 5,
   minPeers: 5,

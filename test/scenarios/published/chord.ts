@@ -129,8 +129,6 @@ function checkRing(world: World<Pid[]>, healedMs: number | undefined) {
 
 /** All nodes join, and at most one ever fails. */
 export const chord = (edition: Edition): Scenario<PlanCommand, Pid[]> => ({
-  strict: true,
-  processFaults: true,
   peers: NODES,
   minPeers: NODES,
   untilMs: 3_000,

@@ -87,8 +87,6 @@ function link(node: Mailbox, local: Local, calls: rx.Observable<Call>, edition: 
 
 /** Ten writes and ten reads. The chain relies on links that keep their order. */
 export const craq = (edition: Edition): Scenario<Call, RegisterOutput> => ({
-  strict: true,
-  processFaults: true,
   peers: 3,
   minPeers: 3,
   untilMs: 2_000,

@@ -185,7 +185,6 @@ export const kafka = (edition: Edition): Scenario<{ name: 'write'; args: number 
   minPeers: 4,
   untilMs: 4_000,
   recoveryMs: 1_000,
-  processFaults: true,
   envelopeFaults: true,
   recoveryFaults: true,
   commands: (random) =>

@@ -7,8 +7,6 @@ export type Edition = 'published' | 'corrected'
 
 /** The options that the manual advises for a protocol that relies on neither links nor time. */
 export const ADVISED = {
-  strict: true,
-  processFaults: true,
   envelopeFaults: true,
   timingFaults: true,
 }

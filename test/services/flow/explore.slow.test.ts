@@ -9,14 +9,14 @@ import { retainedMapScenario, retainedScenario } from '../../scenarios/flow/reta
 import { withBus } from './simulated-bus.ts'
 
 it('streams, services, topics and presence hold under faults, beside a store', async () => {
-  const found = await explore({ scenario: flowScenario, seeds: 15, shrink: false, progress: false })
+  const found = await explore({ scenario: flowScenario, seeds: 15, shrink: false, progress: false, throwOnFailure: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, 15])
 })
 
 it('they hold on a bus with a roster', async () => {
   withBus({ hasRoster: true })
   const seeds = Number(process.env['SEEDS'] ?? 4)
-  const found = await explore({ scenario: flowScenario, seeds, shrink: false, progress: false })
+  const found = await explore({ scenario: flowScenario, seeds, shrink: false, progress: false, throwOnFailure: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })
 
@@ -25,6 +25,7 @@ it('they hold with lazy sessions and the directory on a bus', async () => {
   const seeds = Number(process.env['SEEDS'] ?? 8)
   const limits = { ...flowScenario.limits, connect: 'lazy', idleMs: 400 } as const
   const found = await explore({
+    throwOnFailure: false,
     scenario: { ...flowScenario, limits },
     seeds,
     shrink: false,
@@ -35,7 +36,7 @@ it('they hold with lazy sessions and the directory on a bus', async () => {
 
 it('calls end, keep their limits and take turns with slow, failing and fatal handlers', async () => {
   const seeds = Number(process.env['SEEDS'] ?? 10)
-  const found = await explore({ scenario: handlersScenario, seeds, shrink: false, progress: false })
+  const found = await explore({ scenario: handlersScenario, seeds, shrink: false, progress: false, throwOnFailure: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })
 
@@ -44,7 +45,7 @@ it.each([
   ['two failing providers are ejected although streams last only a few round trips', 1887],
 ])('%s', async (_, firstSeed) => {
   const options = { seeds: 1, firstSeed, shrink: false, progress: false } as const
-  expect((await explore({ scenario: handlersScenario, ...options })).failure?.violation).toBeUndefined()
+  expect((await explore({ scenario: handlersScenario, throwOnFailure: false, ...options })).failure?.violation).toBeUndefined()
 })
 
 it.each([
@@ -59,11 +60,11 @@ it.each([
   if (kind.includes('on a bus')) withBus({ hasRoster: kind.endsWith('roster') })
   const seeds = Number(process.env['SEEDS'] ?? count)
   const scenario = { ...base, limits: { ...base.limits, ...more } }
-  const found = await explore({ scenario, seeds, shrink: false, progress: false })
+  const found = await explore({ scenario, seeds, shrink: false, progress: false, throwOnFailure: false })
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })
 
 it.each([184, 456, 821, 1176])('they converge when a publisher is replaced while its messages are held, seed %i', async (firstSeed) => {
-  const found = await explore({ scenario: retainedScenario, seeds: 1, firstSeed, shrink: false, progress: false })
+  const found = await explore({ scenario: retainedScenario, seeds: 1, firstSeed, shrink: false, progress: false, throwOnFailure: false })
   expect(found.failure?.violation).toBeUndefined()
 })

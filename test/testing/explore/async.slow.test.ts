@@ -15,7 +15,7 @@ it.each(Object.entries({ callsScenario, locksScenario, oneNodeScenario, nestScen
   '%s holds under faults and deploys',
   { tags: 'simulation' },
   async (_, scenario) => {
-    const { failure, coverage } = await explore({ scenario, seeds: 5, progress: false })
+    const { failure, coverage } = await explore({ scenario, seeds: 5, progress: false, throwOnFailure: false })
     expect(failure?.toString()).toBeUndefined()
     expect(coverage['restart']).toBe(5)
   },

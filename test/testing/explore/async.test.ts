@@ -15,7 +15,7 @@ it('shrinks, draws and replays an unhandled rejection', async () => {
     },
   })
   const scenario = scenarioWith()
-  const { failure } = await explore({ scenario, shrink: { runs: 30, small: 5 }, progress: false })
+  const { failure } = await explore({ scenario, shrink: { runs: 30, small: 5 }, progress: false, throwOnFailure: false })
   expect(failure!.violation.check).toBe('no unhandled rejections')
   expect(failure!.marbles).toMatch(
     /= restart \d[^]*# = in process \d: Error: the second start fails/,

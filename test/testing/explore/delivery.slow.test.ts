@@ -14,6 +14,7 @@ it(
       scenario: deliveryScenario,
       seeds: 25,
       progress: false,
+      throwOnFailure: false,
     })
     if (failure !== undefined) throw new Error(`${failure}`)
     expect(seeds).toBe(25)

@@ -21,7 +21,7 @@ export async function expectFound(protocolName: ProtocolName, bug: string): Prom
   const scenario = plantedScenario(protocolName, bug)
   const firstSeed = FIRST_SEEDS[bug] ?? 1
   const search = { firstSeed, seeds: 1_000, shrink: SHRINK, progress: false } as const
-  const { failure } = await explore({ scenario, ...search })
+  const { failure } = await explore({ scenario, throwOnFailure: false, ...search })
   if (failure === undefined) throw new Error(`not found in 1,000 seeds: ${protocolName}, ${bug}`)
   const { plan, violation, found, shrunk } = failure
   expect(plan.faults.length + plan.commands.length).toBeLessThanOrEqual(

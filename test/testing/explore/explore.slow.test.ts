@@ -76,6 +76,7 @@ describe('explore', () => {
       seeds: 20,
       shrink: FEW_RUNS,
       progress: false,
+      throwOnFailure: false,
     })
     expect(seeds).toBe(failure?.seed)
     expect(failure?.shrunk).toEqual({ events: 2, faults: 0, commands: 1, sends: 1, timers: 0 })
@@ -113,7 +114,7 @@ describe('explore', () => {
       expectOutput(world)
     }
     const scenario = { ...RELAY, faults: false, checks } as const
-    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false })
+    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false, throwOnFailure: false })
     expect(failure?.violation.check).toBe('3 is never output')
     expect(failure?.plan.commands.map(({ args }) => args)).toEqual([{ value: 3 }])
     const nothing = runPlan(scenario, { ...generatePlan(scenario, 1), commands: [] })
@@ -124,7 +125,7 @@ describe('explore', () => {
     const conditions = { delay: { kind: 'fixed', ms: 1 } } as const
     const planted = plantedScenario('register', 'a commit by a majority of the reachable nodes')
     const scenario = { ...planted, conditions }
-    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false })
+    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false, throwOnFailure: false })
     const { plan, violation } = failure ?? {}
     if (plan === undefined) throw new Error('the planted bug was not found')
     const items = planEventsOf(plan)

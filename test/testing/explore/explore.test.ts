@@ -10,7 +10,7 @@ describe('explore', () => {
   it('says how far it has shrunk a failure, and how to replay it', async () => {
     const commands = () => [1, 3].map((value) => ({ atMs: 10 * value, pid: 1, name: 'send', args: { value, text: "'" } }))
     const scenario = { ...RELAY, faults: false, conditions: { delay: { kind: 'fixed', ms: 1 } }, commands } as const
-    const { failure } = await explore({ scenario, shrink: { runs: 12, seeds: 0, small: 0 }, progress: false })
+    const { failure } = await explore({ scenario, shrink: { runs: 12, seeds: 0, small: 0 }, progress: false, throwOnFailure: false })
     expect(failure?.shrunk).toStrictEqual({ events: 2, faults: 0, commands: 1, sends: 1, timers: 0 })
     expect(`${failure}`.split('\n')[1]).toBe('seed 1, shrunk from 4 events to 2: 0 faults, 1 command, 1 send, 0 timers')
     const { seed, untilMs } = failure!.plan
@@ -33,14 +33,14 @@ describe('explore', () => {
         ),
       checks: (world) => world.eventually('it ends', 900, () => false),
     }
-    const { failure } = await explore({ scenario, shrink: { runs: 3, seeds: 0, small: 0 }, progress: false })
+    const { failure } = await explore({ scenario, shrink: { runs: 3, seeds: 0, small: 0 }, progress: false, throwOnFailure: false })
     const { found, whole } = failure!
     expect(whole.events).toBeGreaterThan(found.events)
     expect(`${failure}`).toContain(`simplified into a longer run, from ${found.events} events to ${whole.events}: `)
   })
 
   it('shows a failure as found, if shrinking is off', async () => {
-    const { failure } = await explore({ scenario: RELAY, shrink: false, progress: false })
+    const { failure } = await explore({ scenario: RELAY, shrink: false, progress: false, throwOnFailure: false })
     expect(failure?.runs).toBe(0)
     expect(failure?.shrunk).toEqual(failure?.found)
     expect(failure?.whole).toEqual(failure?.found)
@@ -53,7 +53,7 @@ describe('explore', () => {
 
   it('rejects invalid options', async () => {
     const given = (options: object): Promise<unknown> =>
-      explore({ scenario: RELAY, progress: false, ...options })
+      explore({ scenario: RELAY, progress: false, throwOnFailure: false, ...options })
     await expect(given({ seeds: 0 })).rejects.toThrow('seeds: expected an integer of at least 1')
     await expect(given({ cores: 1.5 })).rejects.toThrow('cores: expected an integer of at least 1')
     await expect(given({ firstSeed: NaN })).rejects.toThrow('firstSeed: expected an integer')
@@ -70,6 +70,7 @@ describe('explore', () => {
       firstSeed: 100,
       seeds: 20,
       progress: (line) => lines.push(line),
+      throwOnFailure: false,
     })
     expect(found).toMatchObject({ seeds: 20 })
     expect(found.failure).toBeUndefined()

@@ -21,7 +21,7 @@ const stuck = (world: World) => () => world.eventually('progress', 1_000, () => 
 
 async function search(checks: Scenario['checks'], changes: Partial<Scenario> = {}) {
   const scenario = { ...BEATING, checks, ...changes }
-  const { failure, report } = await explore({ scenario, seeds: 3, shrink: false, progress() {} })
+  const { failure, report } = await explore({ scenario, seeds: 3, shrink: false, progress() {}, throwOnFailure: false })
   return { failed: failure?.violation.check, hints: report.hints }
 }
 

@@ -8,7 +8,7 @@ import { DEFAULT_KINDS, type Scenario, chaos, explore, renderPlan } from '../../
 import { replay, simulate } from '../../../src/testing.ts'
 
 const search = (scenario: Scenario, seeds: number) =>
-  explore({ scenario, seeds, shrink: { runs: 40, small: 0, seeds: 0 }, progress: () => {} })
+  explore({ scenario, seeds, shrink: { runs: 40, small: 0, seeds: 0 }, progress: () => {}, throwOnFailure: false })
 
 describe('late-start', () => {
   const Hello = defineTopic({ name: 'hello', value: z.string() })

@@ -24,7 +24,7 @@ const scenarioOf = (name: string, atMs = 20): Scenario => ({
     ),
 })
 const search = (scenario: Scenario) =>
-  explore({ scenario, seeds: 1, shrink: false, progress: () => {} })
+  explore({ scenario, seeds: 1, shrink: false, progress: () => {}, throwOnFailure: false })
 
 it.each<[string, number?]>([
   ['[Cart] Add'],

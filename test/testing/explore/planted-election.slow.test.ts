@@ -16,6 +16,7 @@ describe('election', () => {
       scenario: plantedScenario('election'),
       seeds: 40,
       progress: false,
+      throwOnFailure: false,
     })
     expect(failure?.toString()).toBeUndefined()
     expect(seeds).toBe(40)

@@ -17,7 +17,7 @@ const FIRST_SEEDS: Readonly<Record<string, number>> = {
 
 describe.each(Object.entries(SERVICES))('%s', (_, { bugs, scenarioOf }) => {
   it('passes without a bug', async () => {
-    const { failure, coverage } = await explore({ scenario: scenarioOf(), seeds: 25, progress: false })
+    const { failure, coverage } = await explore({ scenario: scenarioOf(), seeds: 25, progress: false, throwOnFailure: false })
     expect(failure?.toString()).toBeUndefined()
     expect(Object.keys(coverage).filter((key) => key.endsWith(' lost')).length).toBeGreaterThan(3)
   })
@@ -25,7 +25,7 @@ describe.each(Object.entries(SERVICES))('%s', (_, { bugs, scenarioOf }) => {
   it.each(bugs)('%s is found, and its line passes without it', async (bug) => {
     const scenario = scenarioOf(bug)
     const search = { firstSeed: FIRST_SEEDS[bug], seeds: 200, shrink: SHRINK, progress: false } as const
-    const { failure } = await explore({ scenario, ...search })
+    const { failure } = await explore({ scenario, throwOnFailure: false, ...search })
     const line = renderPlan(failure!.plan)
     await expect(replayAsync(line, scenario)).rejects.toMatchObject({ violation: failure!.violation })
     await replayAsync(line, scenarioOf())

@@ -13,6 +13,7 @@ describe.each(SMALL_PROTOCOLS)('%s', (protocolName) => {
       scenario: plantedScenario(protocolName),
       seeds: 100,
       progress: false,
+      throwOnFailure: false,
     })
     expect(failure?.toString()).toBeUndefined()
     expect(seeds).toBe(100)

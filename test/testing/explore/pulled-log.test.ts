@@ -8,7 +8,7 @@ import { runPlan } from './run-plan.ts'
 it("finds Kafka's KIP-279, in a plan that its correction passes", { tags: 'slow' }, async () => {
   const scenario = kafka('published') as Scenario
   const options = { firstSeed: 20, seeds: 200, shrink: false, progress: false } as const
-  const { failure } = await explore({ scenario, ...options })
+  const { failure } = await explore({ scenario, throwOnFailure: false, ...options })
   expect(failure?.violation.check).toBe('one entry per index')
   expect(recoveryStyleOf(scenario, failure!.seed)).toBe('successors')
   expect(runPlan(kafka('corrected') as Scenario, failure!.plan).violation).toBeUndefined()

@@ -114,7 +114,7 @@ describe('a check that throws', () => {
 
   it('while a failure is shrunk loses neither the failure nor its seed', { tags: 'slow' }, async () => {
     const scenario = { ...works, checks: stateful }
-    const { failure } = await explore({ scenario, shrink: { runs: 60 }, progress: false })
+    const { failure } = await explore({ scenario, shrink: { runs: 60 }, progress: false, throwOnFailure: false })
     expect(failure).toMatchObject({ violation: { check: 'is fast' } })
     const line = /'(.*)'/.exec(failure?.replay ?? '')?.[1] ?? ''
     expect(() => replay(line, scenario)).toThrow('is fast: too slow')
@@ -131,7 +131,7 @@ describe('a check that throws', () => {
     expect(await refusal({ scenario, firstSeed: 4 })).toMatch(
       /^CHECK_FAILED: broken \(at \d+ ms, seed 4\) \(strictness\.test\.ts:\d+\) \(with seed 4; peers 2; until 100; healed \d+\)$/,
     )
-    const failed = explore({ scenario, progress: false })
+    const failed = explore({ scenario, progress: false, throwOnFailure: false })
     await expect(failed).rejects.toMatchObject({ cause: expect.any(TypeError) as unknown })
   })
 })

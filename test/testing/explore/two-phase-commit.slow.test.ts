@@ -69,6 +69,7 @@ describe('a race of milliseconds', () => {
       scenario: commit,
       shrink: { runs: 300 },
       progress: false,
+      throwOnFailure: false,
     })
     expect(seeds).toBeLessThan(50)
     const { plan } = failure ?? {}
@@ -82,7 +83,7 @@ describe('a race of milliseconds', () => {
 
   it('is not found where the scenario sets a delay of 1 ms', async () => {
     const scenario: Scenario = { ...commit, conditions: { delay: { kind: 'fixed', ms: 1 } } }
-    const { failure } = await explore({ scenario, seeds: 100, progress: false })
+    const { failure } = await explore({ scenario, seeds: 100, progress: false, throwOnFailure: false })
     expect(failure).toBeUndefined()
   })
 })

@@ -29,7 +29,7 @@ const serving = (work: (args: number) => unknown): Partial<Scenario> => ({
   protocol: (_node, _local, commands) => commands.pipe(rx.mergeMap(async ({ args }) => (async () => work(args as number))().then(() => 'done', () => 'failed'))),
 })
 const search = (changes: Partial<Scenario>, options: Partial<ExploreOptions> = {}) =>
-  explore({ scenario: { ...BASE, ...changes }, seeds: 10, shrink: false, progress: () => {}, ...options })
+  explore({ scenario: { ...BASE, ...changes }, seeds: 10, shrink: false, progress: () => {}, throwOnFailure: false, ...options })
 /** The failed check, and the names of the hints. */
 async function verdict(changes: Partial<Scenario>, seeds = 10) {
   const { failure, report } = await search(changes, { seeds })

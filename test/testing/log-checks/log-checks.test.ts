@@ -86,14 +86,14 @@ describe('answersEveryCall', () => {
 
   it('fails a search in which no call is answered', async () => {
     const scenario: Scenario = { peers: 1, untilMs: 100, protocol: () => rx.NEVER, checks: answersEveryCall }
-    const { failure } = await explore({ scenario, seeds: 2, progress: false })
+    const { failure } = await explore({ scenario, seeds: 2, progress: false, throwOnFailure: false })
     expect(failure?.violation).toMatchObject({ check: 'a call is answered', detail: 'never happened in 2 seeds' })
   })
 
   it('fails a search whose calls all stay open, also if no answer is due', async () => {
     const protocol = scripted({ 1: [[0, read()]] })
     const scenario: Scenario = { peers: 1, untilMs: 100, faults: false, protocol, checks: (world) => answersEveryCall(world, {}) }
-    const { failure } = await explore({ scenario, seeds: 2, progress: false })
+    const { failure } = await explore({ scenario, seeds: 2, progress: false, throwOnFailure: false })
     expect(failure?.violation).toMatchObject({ check: 'a call is answered' })
   })
 })

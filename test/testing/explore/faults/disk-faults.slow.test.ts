@@ -104,7 +104,7 @@ function journals(bug?: Bug): Scenario {
 
 describe('disk faults', () => {
   it('harm no protocol that syncs', async () => {
-    const { failure } = await explore({ scenario: journals(), seeds: 200, progress: false })
+    const { failure } = await explore({ scenario: journals(), seeds: 200, progress: false, throwOnFailure: false })
     expect(`${failure}`).toBe('undefined')
   })
 
@@ -118,6 +118,7 @@ describe('disk faults', () => {
       scenario: journals(bug),
       shrink: { runs: 100, seeds: 5, small: 20 },
       progress: false,
+      throwOnFailure: false,
     })
     expect(failure?.violation.check).toBe('what was saved is found')
     expect(failure?.replay).toMatch(fault)

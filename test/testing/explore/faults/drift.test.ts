@@ -31,6 +31,6 @@ describe('drift', () => {
     const { coverage } = await explore({ scenario, seeds: 40, progress: () => {} })
     expect(coverage['skew']).toBeGreaterThan(20)
     expect(Math.min(coverage['partition']!, coverage['pause']!)).toBeGreaterThan(0)
-    expect((await explore({ scenario: { ...idle, faults: false }, seeds: 2, progress: () => {} })).coverage).toMatchObject({ skew: 0, partition: 0, pause: 0 })
+    expect((await explore({ scenario: { ...idle, faults: false }, seeds: 2, progress: () => {}, throwOnFailure: false })).coverage).toMatchObject({ skew: 0, partition: 0, pause: 0 })
   })
 })

@@ -28,7 +28,7 @@ describe('staysDown', () => {
   })
 
   it('fails a protocol that needs every node, with a line that passes a majority', async () => {
-    const { failure } = await explore({ scenario: asking(quorum(3)), seeds: 20, ...quiet })
+    const { failure } = await explore({ scenario: asking(quorum(3)), seeds: 20, throwOnFailure: false, ...quiet })
     expect(failure?.plan).toMatchObject({ peers: 3, down: [expect.any(Number)] })
     for (const line of [renderPlan(failure!.plan), 'seed 1; peers 3; until 99; healed 9; cut-off 2; 20 command 1 ask; 20 command 2 ask']) {
       expect(renderPlan(parsePlan(line))).toBe(line)
@@ -70,8 +70,8 @@ describe('a long outage', () => {
 
   it('loses a peer, and the report of a short run says how to get there', async () => {
     const search = { firstSeed: plansOf(job).find(spanOf)!.seed, seeds: 1, ...quiet }
-    expect((await explore({ scenario: job, ...search })).report.seedsWithLostPeer).toBe(1)
-    expect((await explore({ scenario: { ...job, untilMs: 5_000 }, ...search })).report.text).toContain('set untilMs: 30_000')
+    expect((await explore({ scenario: job, throwOnFailure: false, ...search })).report.seedsWithLostPeer).toBe(1)
+    expect((await explore({ scenario: { ...job, untilMs: 5_000 }, throwOnFailure: false, ...search })).report.text).toContain('set untilMs: 30_000')
   })
 })
 
@@ -91,6 +91,6 @@ describe('timingFaults', () => {
 })
 
 it('a search ends at its seconds or its seeds, whichever comes first', async () => {
-  const seedsOf = async (budget: object) => (await explore({ scenario: idle, ...budget, ...quiet })).seeds
+  const seedsOf = async (budget: object) => (await explore({ scenario: idle, ...budget, throwOnFailure: false, ...quiet })).seeds
   expect([await seedsOf({ seconds: 0 }), await seedsOf({ seconds: 600, seeds: 3 })]).toEqual([1, 3])
 })

@@ -9,7 +9,7 @@ const progress = () => {}
 
 /** Expects a failure whose line fails with the bug, and passes without it. */
 async function expectFound(wrong: Scenario, correct: Scenario, firstSeed = 1) {
-  const { failure } = await explore({ scenario: wrong, firstSeed, shrink: { runs: 120, small: 10, seeds: 3 }, progress })
+  const { failure } = await explore({ scenario: wrong, firstSeed, shrink: { runs: 120, small: 10, seeds: 3 }, progress, throwOnFailure: false })
   const line = renderPlan(failure!.plan)
   await expect(replayAsync(line, wrong)).rejects.toMatchObject({ violation: failure!.violation })
   await replayAsync(line, correct)

@@ -125,7 +125,7 @@ describe('processFaults', () => {
     [{ processFaults: true }, 0],
     [{ processFaults: undefined, envelopeFaults: ['delay'] }, 0],
   ] as const)('with %j, %i lines of the summary name it, and a strict search passes', async (more, count) => {
-    const { report, failure } = await explore({ scenario: { ...SCENARIO, ...more, strict: true }, seeds: 2, progress: () => {} })
+    const { report, failure } = await explore({ scenario: { ...SCENARIO, ...more, strict: true }, seeds: 2, progress: () => {}, throwOnFailure: false })
     expect(report.text.split('\n').filter((line) => line.includes('processFaults'))).toHaveLength(count)
     expect(JSON.stringify([report.warnings, report.hints])).not.toContain('processFaults')
     expect(failure).toBeUndefined()

@@ -25,6 +25,7 @@ const programs = {
         cores: threads,
         shrink: false,
         progress: false,
+        throwOnFailure: false,
       })
       console.log(cores, failure.seed)
     }

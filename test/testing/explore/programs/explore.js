@@ -11,6 +11,7 @@ try {
     shrink: { runs: 100 },
     progress: false,
     signal: limitMs && AbortSignal.timeout(Number(limitMs)),
+    throwOnFailure: false,
   })
   const found = failure && { seed: failure.seed, replay: failure.replay, text: `${failure}` }
   console.log(JSON.stringify({ ...counts, failure: found }))

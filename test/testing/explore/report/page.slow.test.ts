@@ -43,7 +43,7 @@ const scenario: Scenario = {
 }
 
 it.skipIf(executablePath === '')(`steps through a failure, shows messages and states, and keeps text as text${SKIP_NOTE}`, async () => {
-  const { failure } = await explore({ scenario, shrink: false, progress: false })
+  const { failure } = await explore({ scenario, shrink: false, progress: false, throwOnFailure: false })
   const file = join(tempFolder(), 'failure.html')
   writeFileSync(file, failure!.toHtml())
   const browser = await chromium.launch({ executablePath })

@@ -235,7 +235,7 @@ describe('the page', () => {
 
   it('of a search has its summary, its replay and the states of its nodes', async () => {
     const protocol: typeof RELAY.protocol = (node, local, commands) => (local.report(node.pid * 10), RELAY.protocol(node, local, commands))
-    const { failure } = await explore({ scenario: { ...RELAY, faults: false, protocol }, shrink: false, progress: false })
+    const { failure } = await explore({ scenario: { ...RELAY, faults: false, protocol }, shrink: false, progress: false, throwOnFailure: false })
     const html = failure!.toHtml()
     expect(html).toContain(`<summary>${`${failure}`.split('\n')[1]}</summary><code>${failure!.replay.replaceAll('"', '&quot;')}</code>`)
     expect(dataOf(html).changes).toEqual([1, 2].map((pid) => ({ pid, part: 'reported', value: pid * 10 })))

@@ -15,7 +15,7 @@ async function drawn(messages: readonly unknown[], more: Partial<Scenario> = {})
     node.pid === 1
       ? rx.interval(10).pipe(rx.take(messages.length)).subscribe((at) => node.outbox.next({ pid: 2, msg: messages[at] }))
       : node.inbox.pipe(rx.skip(messages.length - 1), rx.map(() => 'done'))
-  return (await explore({ scenario: { ...base, protocol, ...more }, shrink: false, progress: false })).failure!.marbles
+  return (await explore({ scenario: { ...base, protocol, ...more }, shrink: false, progress: false, throwOnFailure: false })).failure!.marbles
 }
 const sendsIn = (marbles: string) => marbles.split('\n').filter((line) => /^. = 1 to 2/.test(line))
 
@@ -72,7 +72,7 @@ it('services and topics appear with their names and values', async () => {
     if (node.pid === 2) return rx.merge(handle(node, Pay, () => 42, { offer: true }).pipe(rx.ignoreElements()), listen(node, Paid))
     return rx.timer(100).pipe(rx.switchMap(() => request(node, oneOf(), Pay, 'order-1'))).pipe(rx.map(() => 42), publish(node, Paid, 'eu'), rx.ignoreElements())
   }
-  const { failure } = await explore({ scenario: { ...base, protocol }, shrink: false, progress: false })
+  const { failure } = await explore({ scenario: { ...base, protocol }, shrink: false, progress: false, throwOnFailure: false })
   for (const part of ['{"offer":"request pay"}', '{"request":"pay","id":1,"value":"order-1"}', '{"reply":"pay","id":1,"value":42}', '{"topic":"paid","subject":"eu","value":42}'])
     expect(failure!.marbles).toContain(part)
   expect(failure!.marbles).not.toContain('$bytes')
@@ -100,7 +100,7 @@ describe('shrinking', () => {
   })
 
   it.each([0, 30])('ends after %i seconds, with a failure', async (seconds) => {
-    const { failure } = await explore({ scenario: slowScenario(), shrink: { seconds }, progress: false })
+    const { failure } = await explore({ scenario: slowScenario(), shrink: { seconds }, progress: false, throwOnFailure: false })
     expect(failure!.runs).toBeLessThanOrEqual(seconds + 1)
     expect(`${failure}`).toContain('shrinking ran out of time')
     expect(failure!.plan.commands).toHaveLength(6)

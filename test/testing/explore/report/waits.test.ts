@@ -109,7 +109,7 @@ describe.each<[string, Scenario['checks']]>([
   }
 
   it('has its cause in the text, on the page and in a replay', { tags: 'slow' }, async () => {
-    const { failure } = await explore({ scenario, shrink: { runs: 5 }, progress: false })
+    const { failure } = await explore({ scenario, shrink: { runs: 5 }, progress: false, throwOnFailure: false })
     const omitted = /\d+ moments of the wait from \d+ to \d+ ms are not drawn/
     expect(failure?.marbles).toContain('the cause')
     expect(failure?.marbles).toMatch(omitted)

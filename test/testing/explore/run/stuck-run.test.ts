@@ -30,7 +30,7 @@ it.each([false, true])('names a run once after 20 s, and lets it go on; async: %
   const lines: string[] = []
   // A logger may use files and promises, which a protocol must not.
   const progress = async (line: string) => existsSync('.') && lines.push(line)
-  const { seeds, failure } = await explore({ scenario, seeds: 3, progress })
+  const { seeds, failure } = await explore({ scenario, seeds: 3, progress, throwOnFailure: false })
   expect([seeds, failure]).toEqual([3, undefined])
   expect(lines.filter((line) => line.includes('has run for'))).toEqual([
     expect.stringMatching(/^explore: seed 2 has run for 20 s, and is at 2\d\d ms of .* message is "token"; plan: seed 2; peers 3; until 400/),

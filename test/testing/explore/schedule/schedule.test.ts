@@ -68,7 +68,7 @@ describe('a long failure', () => {
     const scenario = beats(8, { faults: false, envelopeFaults: ['drop'] })
     const runsWith = async (options: object) => {
       const shrink = { runs: 4, small: 0, seeds: 0, ...options }
-      return (await explore({ scenario, shrink, progress: false })).failure?.runs
+      return (await explore({ scenario, shrink, progress: false, throwOnFailure: false })).failure?.runs
     }
     expect(await runsWith({})).toBeLessThanOrEqual(8)
     expect(await runsWith({ schedule: true })).toBeGreaterThan(8)
@@ -109,7 +109,7 @@ describe('a long failure', () => {
   ])('names its budget of %j, and the page', async (shrink, budget) => {
     const reportOf = async (limit: number) => {
       const scenario = beats(limit, { faults: false, envelopeFaults: false, timingFaults: false })
-      return `${(await explore({ scenario, shrink, progress: false })).failure}`
+      return `${(await explore({ scenario, shrink, progress: false, throwOnFailure: false })).failure}`
     }
     expect(await reportOf(8)).toContain(`shrink: { ${budget} }. Raise it, or save failure.toHtml()`)
     expect(await reportOf(1)).not.toContain('toHtml')

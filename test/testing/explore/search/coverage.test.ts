@@ -13,7 +13,7 @@ describe('coverage', () => {
   it('counts the faults that a scenario injects, and refuses one that meets no envelope', async () => {
     const search = (fault: string) => {
       const checks: Scenario['checks'] = (world) => world.inject(fault)
-      return explore({ scenario: { ...commitScenario, envelopeFaults: false, faults: false, checks }, seeds: 2, progress: () => {} })
+      return explore({ scenario: { ...commitScenario, envelopeFaults: false, faults: false, checks }, seeds: 2, progress: () => {}, throwOnFailure: false })
     }
     expect((await search('drop next prepare 1>2')).coverage['prepare dropped']).toBe(2)
     await expect(search('drop next prepar 1>2')).rejects.toThrow(/in any seed.*messages sent were: prepare/)
@@ -29,9 +29,9 @@ describe('coverage', () => {
         world.sometimes('seed 3', () => world.seed === 3)
       },
     }
-    expect(await explore({ scenario, seeds: 3, progress: () => {} })).toMatchObject({ coverage: { 'seed 3': 1 } })
-    expect((await explore({ scenario, seeds: 3, progress: () => {} })).failure).toBeUndefined()
-    const { failure } = await explore({ scenario, seeds: 2, progress: () => {} })
+    expect(await explore({ scenario, seeds: 3, progress: () => {}, throwOnFailure: false })).toMatchObject({ coverage: { 'seed 3': 1 } })
+    expect((await explore({ scenario, seeds: 3, progress: () => {}, throwOnFailure: false })).failure).toBeUndefined()
+    const { failure } = await explore({ scenario, seeds: 2, progress: () => {}, throwOnFailure: false })
     expect(`${failure}`).toMatch(/^seed 3: never happened in 2 seeds.*\n +0 contention/)
   })
 })

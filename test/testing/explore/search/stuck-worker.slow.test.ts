@@ -23,7 +23,7 @@ it('passes the line on while the run lasts', { timeout: 180_000 }, async () => {
   const code = `import('rx-cluster/testing').then(({ explore }) => {
     const stop = new AbortController()
     const progress = (line) => line.includes('has run for') && stop.abort(line)
-    explore({ scenario: new URL('${pathToFileURL(file)}'), seeds: 16, cores: 2, progress, signal: stop.signal }).catch(console.log)
+    explore({ scenario: new URL('${pathToFileURL(file)}'), seeds: 16, cores: 2, progress, signal: stop.signal, throwOnFailure: false }).catch(console.log)
   })`
   const { out } = await new Program([process.execPath, '-e', code]).ended
   expect(out).toMatch(/^explore: seed 10 has run for \d+ s, .* message is "sync"; plan: seed 10;/)

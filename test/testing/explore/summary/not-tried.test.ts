@@ -88,7 +88,7 @@ describe('partitions and pauses', { tags: 'slow' }, () => {
   it('are not named after a failure', async () => {
     const checks: Scenario['checks'] = (world) => world.always('early', () => world.seed <= 100)
     const scenario = { ...SHORT, checks }
-    const { report, failure } = await explore({ scenario, shrink: false, progress: false })
+    const { report, failure } = await explore({ scenario, shrink: false, progress: false, throwOnFailure: false })
     expect(failure?.seed).toBe(101)
     expect(report.text).not.toContain('not tried')
   })

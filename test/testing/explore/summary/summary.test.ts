@@ -11,7 +11,7 @@ import { takeUnexpectedWarnings as takeWarnings } from '../../../warnings.ts'
 const Pay = defineRequest({ name: 'pay', request: z.number(), reply: z.string() })
 const Ticks = defineStream({ name: 'ticks', request: z.null(), value: z.number() })
 const ignoreErrors = () => rx.catchError(() => rx.EMPTY)
-const search = (scenario: Scenario, seeds = 2) => explore({ scenario, seeds, shrink: { runs: 20, small: 3, seeds: 1 }, progress: false })
+const search = (scenario: Scenario, seeds = 2) => explore({ scenario, seeds, shrink: { runs: 20, small: 3, seeds: 1 }, progress: false, throwOnFailure: false })
 const BASE: Scenario = {
   peers: 2,
   untilMs: 900,

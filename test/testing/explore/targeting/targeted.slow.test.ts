@@ -31,7 +31,7 @@ describe('targeted faults', () => {
     ['election', 'a vote is sent before it is durable'],
   ] as const)('find in %s that %s', async (example, bug) => {
     const scenario = await consensusScenario(example, bug)
-    const { failure } = await explore({ scenario, seeds: 200, shrink: false, progress: false })
+    const { failure } = await explore({ scenario, seeds: 200, shrink: false, progress: false, throwOnFailure: false })
     const line = renderPlan(failure!.plan)
     expect(() => replay(line, scenario)).toThrow(failure!.violation.check)
     expect(replay(line, await consensusScenario(example)).violation).toBeUndefined()
@@ -50,16 +50,16 @@ describe('targeted faults', () => {
 })
 
 it.each(Object.entries(examples))('the healthy %s has no hint', async (_, scenario) => {
-  expect((await explore({ scenario, seeds: 10, progress: false })).report).toMatchObject({ warnings: [], hints: [] })
+  expect((await explore({ scenario, seeds: 10, progress: false, throwOnFailure: false })).report).toMatchObject({ warnings: [], hints: [] })
 })
 
 describe('coverage', () => {
   it('tells a search with contention and restarts from one without', async () => {
-    const busy = await explore({ scenario: paxosScenario, seeds: 16, progress: false })
+    const busy = await explore({ scenario: paxosScenario, seeds: 16, progress: false, throwOnFailure: false })
     const commands = () => [1, 2, 3].map((pid) => ({ atMs: 500 * pid, pid, name: 'x' }))
     const conditions = { delay: { kind: 'fixed', ms: 1 } } as const
     const scenario = { ...paxosScenario, envelopeFaults: false, faults: false, conditions, commands } as const
-    const calm = await explore({ scenario, seeds: 4, progress: false })
+    const calm = await explore({ scenario, seeds: 4, progress: false, throwOnFailure: false })
     for (const key of ['contention', 'restart', 'accept dropped', 'promise duplicated', 'accept delayed'])
       expect(busy.coverage[key], key).toBeGreaterThan(0)
     expect(calm.coverage).toMatchObject({ contention: 0, restart: 0, output: 4, 'accept received': 4 })

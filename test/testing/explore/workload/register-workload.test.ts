@@ -27,7 +27,7 @@ const local = (options: Partial<RegisterWorkloadOptions<Answer>>): Scenario => (
     ...options,
   }),
 })
-const search = (scenario: Scenario) => explore({ scenario, seeds: 5, shrink: false, progress: false })
+const search = (scenario: Scenario) => explore({ scenario, seeds: 5, shrink: false, progress: false, throwOnFailure: false })
 
 it('passes a correct register beside commands of its own, and reports latency and messages', async () => {
   const { failure, report } = await search(local({ clients: [1], commands: () => [{ atMs: 5, pid: 2, name: 'join' }] }))

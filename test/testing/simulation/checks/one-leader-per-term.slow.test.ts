@@ -68,6 +68,7 @@ describe('one leader per term', () => {
         scenario: election,
         seeds: 15,
         progress: false,
+        throwOnFailure: false,
       })
       expect(failure?.toString()).toBeUndefined()
       expect(seeds).toBe(15)

@@ -82,7 +82,7 @@ const PROGRAMS = {
     const counted = packaged('counted-ids', '{ let count = 0; () => count++ + Math.random() }')
     await explore({ scenario: outputting(counted) }).catch(printError)
   },
-  early: () => explore({ scenario: outputting(() => lodash.random(1e9)) }).catch(printError),
+  early: () => explore({ scenario: outputting(() => lodash.random(1e9)), throwOnFailure: false }).catch(printError),
   async leftovers() {
     let [ticks, requests] = [0, 0]
     const server = createServer((_, response) => (requests++, response.end()))
