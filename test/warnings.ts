@@ -2,7 +2,7 @@
 
 /**
  * Closing warns after a second, so it depends on the load of the machine. The library's own scenarios
- * provoke errors on purpose, and many have no outputs; one that must be free of warnings sets `strict`.
+ * provoke errors on purpose, and those set `strict: false`.
  * Its simulations also strain nodes on purpose, and many only check a call, for which no time must pass.
  */
 const ALWAYS_ALLOWED = /closeTimeoutMs|^explore: the scenario may not test|^a real node \d+ would warn|^no time passed/

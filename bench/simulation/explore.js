@@ -56,7 +56,7 @@ export async function run({ scenario, seeds, first, cores }, log) {
   // Of the same copy of the library as the scenario.
   const { explore } = await (file === EXAMPLES ? loadTesting() : import(compiled('src/testing.ts')))
   const url = new URL(`#${exported}`, compiled(file))
-  const options = { scenario: url, seeds, firstSeed: first, cores, progress: log }
+  const options = { scenario: url, seeds, firstSeed: first, cores, progress: log, throwOnFailure: false }
   const { failure, ...found } = await explore(options)
   if (failure !== undefined) {
     log(`${failure}`)

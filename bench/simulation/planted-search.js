@@ -21,3 +21,41 @@ export async function firstOfBug({ firstSeed = 1, seeds, skipped }, search) {
   }
   return undefined
 }
+
+/** The options that choose a search's faults. The other fields describe the protocol and its workload. */
+const SEARCH_OPTIONS = ['strict', 'processFaults', 'fakeFaults', 'envelopeFaults', 'timingFaults', 'recoveryFaults']
+
+/**
+ * Returns a scenario with default options.
+ *
+ * @param {object} scenario
+ */
+export function withDefaultOptions(scenario) {
+  return Object.fromEntries(Object.entries(scenario).filter(([key]) => !SEARCH_OPTIONS.includes(key)))
+}
+
+/**
+ * Runs a search until it ends, or until this process has used `seconds` of CPU time.
+ *
+ * @template Result
+ * @param {number} seconds
+ * @param {(signal: AbortSignal) => Promise<Result>} search
+ * @returns {Promise<Result | undefined>} undefined if the time was up
+ */
+export async function withinCpuSeconds(seconds, search) {
+  const start = process.cpuUsage()
+  const controller = new AbortController()
+  // `explore` yields between seeds, so this timer fires after each one.
+  const timer = setInterval(() => {
+    const { user, system } = process.cpuUsage(start)
+    if (user + system >= seconds * 1e6) controller.abort()
+  }, 1)
+  try {
+    return await search(controller.signal)
+  } catch (error) {
+    if (error !== controller.signal.reason) throw error
+    return undefined
+  } finally {
+    clearInterval(timer)
+  }
+}

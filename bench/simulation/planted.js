@@ -3,10 +3,10 @@ import { compile, compiled } from './compiled.js'
 import { loadTesting } from '../runner/adapters.js'
 import { median } from '../runner/contest.js'
 import { plantedCopy } from './planted-copy.js'
-import { firstOfBug } from './planted-search.js'
+import { firstOfBug, withDefaultOptions, withinCpuSeconds } from './planted-search.js'
 
 export const about =
-  'bugs planted in protocols, async services, replicated logs and their storage: the seed that finds each, and the events left after shrinking'
+  'bugs planted in protocols, async services, replicated logs and their storage: the seed that finds each with its own and with default options, and the events left after shrinking'
 
 /** Compiles the sources once for each bug, and takes many minutes. */
 export const onlyByName = true
@@ -18,7 +18,12 @@ export const options = {
     default: 2_000,
     about: 'runs that shrinking a failure may take; a tenth for replicas. With 0, nothing is shrunk',
   },
-  searches: { default: 5, about: 'searches for each bug of an example or a service, of which the median counts' },
+  searches: {
+    min: 0,
+    default: 5,
+    about: 'searches for each bug of an example or a service, of which the median counts. With 0, only default options are tried',
+  },
+  cpuSeconds: { default: 3, about: 'CPU time of the search with default options' },
   only: {
     default: '',
     about: 'runs only the bugs whose line below contains this text, such as "raft: "',
@@ -52,21 +57,23 @@ const SCENARIOS = [
   ],
 ]
 
-export async function run({ seeds, runs, searches, only }, log) {
+export async function run({ seeds, runs, searches, cpuSeconds, only }, log) {
   compile()
   const bugs = []
   const groups = [bugsOfProtocols, bugsOfProcesses, bugsOfPapers, bugsOfExamples, bugsOfServices, bugsOfLibrary, bugsOfLogs]
   const all = (await Promise.all(groups.map((group) => group()))).flat()
-  for (const { protocol, bug, find } of all) {
+  for (const { protocol, bug, find, findByDefault } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
     const startMs = performance.now()
     const skippedSeeds = []
     const skipped = (seed) => skippedSeeds.push(seed)
-    const found = await find({ seeds, skipped }, runs, searches)
+    const found = searches === 0 ? undefined : await find({ seeds, skipped }, runs, searches)
     const seconds = Math.round((performance.now() - startMs) / 10) / 100
     const { text = `not found in ${seeds} seeds`, ...figures } = found ?? {}
-    bugs.push({ protocol, bug, seed: null, seconds, skippedSeeds, ...figures })
-    log(`${protocol}, ${bug}: ${text}`)
+    // Undefined for the bugs that need no nodes, which have no options.
+    const defaultSeed = await findByDefault?.({ seeds, skipped }, cpuSeconds)
+    bugs.push({ protocol, bug, seed: null, defaultSeed, seconds, skippedSeeds, ...figures })
+    log(`${protocol}, ${bug}: ${searches === 0 ? (defaultSeed ?? 'not found') : text}`)
   }
   const caught = bugs.filter(({ seed }) => seed !== null)
   const medianOf = (size) =>
@@ -77,6 +84,9 @@ export async function run({ seeds, runs, searches, only }, log) {
     bugs,
     planted: bugs.length,
     found: caught.length,
+    cpuSeconds,
+    triedByDefault: bugs.filter(({ defaultSeed }) => defaultSeed !== undefined).length,
+    foundByDefault: bugs.filter(({ defaultSeed }) => typeof defaultSeed === 'number').length,
     bugOnly: caught.filter((bug) => bug.bugOnly).length,
     medianEvents: medianOf('after'),
     medianWhole: medianOf('whole'),
@@ -85,7 +95,8 @@ export async function run({ seeds, runs, searches, only }, log) {
 
 /** Small protocols of the tests, which have a switch for each of their bugs. */
 async function bugsOfProtocols() {
-  const { explore } = await loadTesting()
+  const testing = await loadTesting()
+  const { explore } = testing
   const { BUGS, PROTOCOL_NAMES, plantedScenario } = await import(
     compiled('test/scenarios/planted/planted.ts')
   )
@@ -102,17 +113,44 @@ async function bugsOfProtocols() {
             shrink: { runs },
           }),
         ),
+      findByDefault: (...budget) => findByDefault(testing, plantedScenario(protocol, bug), plantedScenario(protocol), ...budget),
     })),
   )
 }
 
-/** `seed` is the median number of seeds that the searches need. */
-async function findByMedian({ explore, renderPlan, replayAsync }, scenario, correct, search, runs, searches) {
-  const passes = ({ plan }) =>
+/** Returns both searches for a bug: with the scenario's own options, and with default ones. */
+function searchesFor(testing, scenario, correct) {
+  return {
+    find: (...budget) => findByMedian(testing, scenario, correct, ...budget),
+    findByDefault: (...budget) => findByDefault(testing, scenario, correct, ...budget),
+  }
+}
+
+/** Returns a function that says whether the plan of a failure passes the checks of the correct scenario. */
+function replaysIn({ renderPlan, replayAsync }, correct) {
+  return ({ plan }) =>
     replayAsync(renderPlan(plan), correct).then(
       () => true,
-      () => false,
+      // Without a violation, the replay only objects that a command was lost or the like.
+      (error) => error.code === 'CHECK_FAILED' && error.message.includes('may no longer test its bug'),
     )
+}
+
+/** Returns the first seed that fails with default options, or null if the CPU time is up first. */
+async function findByDefault(testing, wrong, correct, search, cpuSeconds, passes = replaysIn(testing, correct)) {
+  const options = { explore: testing.explore, scenario: withDefaultOptions(wrong), shrink: { runs: 0 } }
+  const found = await withinCpuSeconds(cpuSeconds, (signal) =>
+    firstOfBug(search, (range) =>
+      exploreFor(passes, { ...options, ...range, signal }).catch((error) => foundByError(error, passes)),
+    ),
+  )
+  return found?.seed ?? null
+}
+
+/** `seed` is the median number of seeds that the searches need. */
+async function findByMedian(testing, scenario, correct, search, runs, searches) {
+  const { explore } = testing
+  const passes = replaysIn(testing, correct)
   const firstSeeds = Array.from({ length: searches }, (_, index) => 1 + 10_000 * index)
   const needed = []
   for (const firstSeed of firstSeeds) {
@@ -137,7 +175,7 @@ async function bugsOfProcesses() {
   return Object.entries(PROCESS_BUGS).map(([bug, { wrong, correct }]) => ({
     protocol: 'processes',
     bug,
-    find: (...budget) => findByMedian(testing, wrong, correct, ...budget),
+    ...searchesFor(testing, wrong, correct),
   }))
 }
 
@@ -148,7 +186,7 @@ async function bugsOfPapers() {
   return Object.entries(PUBLISHED_ERRORS).map(([bug, scenarioOf]) => ({
     protocol: 'published',
     bug,
-    find: (...budget) => findByMedian(testing, scenarioOf('published'), scenarioOf('corrected'), ...budget),
+    ...searchesFor(testing, scenarioOf('published'), scenarioOf('corrected')),
   }))
 }
 
@@ -158,11 +196,13 @@ async function bugsOfExamples() {
   const { CONSENSUS_BUGS, consensusScenario } = await import(
     compiled('test/scenarios/consensus/planted-bugs.ts')
   )
-  const find = (example, bug) => async (...budget) =>
-    findByMedian(testing, await consensusScenario(example, bug), await consensusScenario(example), ...budget)
-  return Object.entries(CONSENSUS_BUGS).flatMap(([example, bugs]) =>
-    Object.keys(bugs).map((bug) => ({ protocol: `example ${example}`, bug, find: find(example, bug) })),
-  )
+  const bugs = []
+  for (const [example, edits] of Object.entries(CONSENSUS_BUGS)) {
+    const correct = await consensusScenario(example)
+    for (const bug of Object.keys(edits))
+      bugs.push({ protocol: `example ${example}`, bug, ...searchesFor(testing, await consensusScenario(example, bug), correct) })
+  }
+  return bugs
 }
 
 /** Async services with fakes, which must come from the same copy of the library as `explore`. */
@@ -173,7 +213,7 @@ async function bugsOfServices() {
     bugs.map((bug) => ({
       protocol: `service ${service}`,
       bug,
-      find: (...budget) => findByMedian(testing, scenarioOf(bug), scenarioOf(), ...budget),
+      ...searchesFor(testing, scenarioOf(bug), scenarioOf()),
     })),
   )
 }
@@ -197,8 +237,14 @@ async function bugsOfLibrary() {
         exploreFor(passes, { explore, scenario, ...range, shrink }).catch((error) => foundByError(error, passes)),
       ).finally(remove)
     }
+    const findInCopy = (edits) => (search, cpuSeconds) =>
+      withCopy(edits, file, async (url) => {
+        const { [name]: wrong } = await import(url(file))
+        const testing = await import(url('src/testing.ts'))
+        return findByDefault(testing, wrong, correct, search, cpuSeconds, await passesIn(correct))
+      })
     for (const [bug, edits] of Object.entries(planted[group])) {
-      bugs.push({ protocol, bug, find: find(edits) })
+      bugs.push({ protocol, bug, find: find(edits), findByDefault: findInCopy(edits) })
     }
   }
   return bugs
@@ -209,7 +255,7 @@ async function foundByError(error, passes) {
   const [, text, line] = /^(.*) \(with (seed .*)\)$/s.exec(error.message) ?? []
   if (error.code !== 'CHECK_FAILED' || line === undefined) throw error
   const plan = (await loadTesting()).parsePlan(line)
-  return { seed: plan.seed, bugOnly: passes({ plan }), text }
+  return { seed: plan.seed, bugOnly: await passes({ plan }), text }
 }
 
 /** Returns a function that says whether the plan of a failure passes in a scenario without the bug. */
@@ -221,8 +267,9 @@ async function passesIn(correct) {
 
 /** @param passes returns whether the plan of a failure passes without the bug */
 async function exploreFor(passes, { explore, shrink, ...options }) {
-  const { failure } = await explore({ ...options, shrink: shrink.runs > 0 && shrink, progress: false, throwOnFailure: false })
-  if (failure === undefined) return undefined
+  const { failure, report } = await explore({ ...options, shrink: shrink.runs > 0 && shrink, progress: false, throwOnFailure: false })
+  // A gap in the coverage of a search is not a failing seed.
+  if (failure === undefined || report.text.includes('none violated a check')) return undefined
   return {
     seed: failure.seed,
     check: failure.violation.check,
@@ -341,7 +388,7 @@ function errorOf(work) {
   }
 }
 
-export function lines({ bugs, planted, found, bugOnly, medianEvents, medianWhole, seeds }) {
+export function lines({ bugs, planted, found, bugOnly, medianEvents, medianWhole, seeds, ...byDefault }) {
   const cells = (cell) => {
     if (cell?.faults === undefined) return `${cell?.events ?? ''}`
     return `${cell.events} = ${cell.faults}+${cell.commands}+${cell.sends}+${cell.timers}`
@@ -349,17 +396,19 @@ export function lines({ bugs, planted, found, bugOnly, medianEvents, medianWhole
   const row = (what, ...rest) =>
     `  ${what.padEnd(55)}${rest.map((cell) => ` ${cell}`.padStart(22)).join('')}`
   return [
-    row('events = faults+commands+sends+timers', 'found at seed', 'before', 'after', 'whole run'),
-    ...bugs.map(({ protocol, bug, seed, before, after, whole }) =>
+    row('events = faults+commands+sends+timers', 'found at seed', 'with default options', 'before', 'after', 'whole run'),
+    ...bugs.map(({ protocol, bug, seed, defaultSeed = '', before, after, whole }) =>
       row(
         `${protocol}: ${bug}`,
         seed ?? 'not found',
+        defaultSeed ?? 'not found',
         cells(before),
         cells(after),
         whole?.events ?? '',
       ),
     ),
     `  found ${found} of ${planted} within ${seeds} seeds; the median failure has ${medianEvents} events, ${medianWhole} in the whole run`,
+    `  with default options, found ${byDefault.foundByDefault} of ${byDefault.triedByDefault} within ${byDefault.cpuSeconds} s of CPU time each`,
     `  ${bugOnly} of ${found} plans pass without the bug`,
     ...bugs.flatMap(({ protocol, bug, skippedSeeds }) =>
       skippedSeeds.map((seed) => `  not counted: seed ${seed} also fails without "${protocol}: ${bug}"`),

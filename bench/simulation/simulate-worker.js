@@ -116,7 +116,7 @@ const scenarios = {
 
   /** Every node connects to every other, and the test waits until all links are up. */
   connected({ nodes }) {
-    return timed(() => simulate({ peers: nodes, connected: true }, () => {}))
+    return timed(() => simulate({ peers: nodes, connected: true, strict: false }, () => {}))
   },
 
   /** A token travels around a ring: each node has two peers. */

@@ -1,6 +1,6 @@
 /** Which failures `bench -- planted` counts. */
 import { expect, it } from 'vitest'
-import { firstOfBug } from '../../bench/simulation/planted-search.js'
+import { firstOfBug, withDefaultOptions } from '../../bench/simulation/planted-search.js'
 
 const FAILURES = [
   { seed: 3, bugOnly: false },
@@ -21,3 +21,8 @@ it.each([
     expect([reported, found?.seed]).toEqual([[3], expected])
   },
 )
+
+it('a search with default options keeps the workload and the limits of a scenario', () => {
+  const kept = { peers: 3, faults: { everyMs: 50 }, staysDown: 1, maxDown: 1 }
+  expect(withDefaultOptions({ ...kept, envelopeFaults: true, timingFaults: true, recoveryFaults: true })).toEqual(kept)
+})

@@ -30,6 +30,6 @@ it('parsePlan reads mend and tell', () => {
 
 it('clusterCommand reads tell1, delete and peerGoneMs', () => {
   const text = '# removed\ncluster 2 show=dead peerGoneMs=900\ntell1 -d\noutbox1 --a\nd = delete 2\na = to 2: 1\n----\n'
-  const [comparison] = runMarbleTests(text, 'a.txt', [clusterCommand()])
+  const [comparison] = runMarbleTests(text, 'a.txt', [clusterCommand()], { throwOnFailure: false })
   expect(comparison?.actual.join()).toContain('unknown-pid')
 })

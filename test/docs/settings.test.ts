@@ -1,4 +1,4 @@
-/** Each setting reaches marble tests, `check` and simulations, or the user learns that it does not. */
+/** Each setting reaches marble tests, `check` and simulations. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -7,7 +7,7 @@ import type { Limits } from '../../src/common/model/limits.ts'
 import { servicesOf } from '../../src/common/ports/node-services.ts'
 import { createNode } from '../../src/index.ts'
 import { LIMIT_KEYS } from '../../src/node/config/config-codecs.ts'
-import { clusterCommand, explore, runMarbleTests, simulateAsync } from '../../src/testing.ts'
+import { clusterCommand, runMarbleTests, simulateAsync } from '../../src/testing.ts'
 import { quickCommand } from '../cli/command.ts'
 import { textOf } from './documents.ts'
 
@@ -39,7 +39,7 @@ describe.each(Object.entries(ALL))('%s', (key, value) => {
   })
 
   it.each(['config', 'options'])(
-    'applies from the %s of a simulated createNode, or has a hint',
+    'applies from the %s of a simulated createNode',
     async (place) => {
       const warnings = collectWarnings()
       const setting = { [key]: value }
@@ -53,41 +53,17 @@ describe.each(Object.entries(ALL))('%s', (key, value) => {
         applied = Reflect.get(servicesOf(node)!.limits, key)
         await world.sleep(100)
       })
-      const remedy = `Add ${key}: ${JSON.stringify(value)} to the simulation's limits`
-      expect(warnings).toEqual(applied === value ? [] : [expect.stringContaining(remedy)])
+      expect([applied, warnings]).toEqual([value, []])
     },
   )
 })
 
-it('a simulation whose limits have a setting gives no hint', async () => {
-  const warnings = collectWarnings()
+it("the limits of a simulation override an application's setting", async () => {
   await simulateAsync({ peers: 1, limits: { maxStallMs: 1_000 } }, async (world) => {
-    await world.as(1, () => createNode({ peers }, 1, { maxStallMs: 2_000 }))
+    const node = await world.as(1, () => createNode({ peers }, 1, { maxStallMs: 2_000 }))
+    expect(servicesOf(node)!.limits.maxStallMs).toBe(1_000)
     await world.sleep(100)
   })
-  expect(warnings).toEqual([])
-})
-
-it('a setting that has its default gives no hint', async () => {
-  const warnings = collectWarnings()
-  await simulateAsync({ peers: 1 }, async (world) => {
-    await world.as(1, () => createNode({ peers }, 1, { connect: 'eager', maxStallMs: 300_000 }))
-    await world.sleep(100)
-  })
-  expect(warnings).toEqual([])
-})
-
-it('a setting that is dropped fails no strict search', async () => {
-  const scenario = {
-    async: true as const,
-    peers: 1,
-    untilMs: 100,
-    strict: { allow: ['no checks'] },
-    protocol: async () => void (await createNode({ peers }, 1, { maxStallMs: 2_000 })),
-  }
-  const result = await explore({ scenario, seeds: 2, throwOnFailure: false })
-  expect(JSON.stringify(result)).toContain('maxStallMs is not applied')
-  expect(result.failure).toBeUndefined()
 })
 
 it('check shows every setting of a file', async () => {

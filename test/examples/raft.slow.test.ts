@@ -24,7 +24,7 @@ it('Figure 8 is the same story under every seed, and fails without the commit ru
         protocol(node, disk, commands).pipe(rx.map((one) => ('leader' in one ? `leads term ${one.term}` : one.entry.command))),
     })
     const story = (seed: number) => read('marbles/cluster/figure-8.txt').replace('cluster 3', `cluster 3 seed=${seed}`)
-    return [1, 2, 3, 4, 5, 6].map((seed) => runMarbleTests(story(seed), 'figure-8.txt', [cluster])[0]!.difference)
+    return [1, 2, 3, 4, 5, 6].map((seed) => runMarbleTests(story(seed), 'figure-8.txt', [cluster], { throwOnFailure: false })[0]!.difference)
   }
   expect(await differences()).toEqual(Array(6).fill(undefined))
   expect(await differences('an entry of an earlier term is committed by counting')).toEqual(

@@ -63,7 +63,7 @@ describe('explore', () => {
   })
 
   it('starts at firstSeed, and runs all seeds if none fails', async () => {
-    const { checks: _, ...healthy } = RELAY
+    const healthy: Scenario = { ...RELAY, checks: (world) => world.always('true', () => true) }
     const lines: string[] = []
     const found = await explore({
       scenario: healthy,

@@ -1,4 +1,4 @@
-/** A check that begins too late to be decided gets a hint. */
+/** A check that begins too late to be decided fails its test. */
 import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { broadcast, sendTo } from '../../../src/index.ts'
@@ -11,7 +11,6 @@ const UNTIL_MS = 500
 const BEATING: Scenario = {
   peers: 2,
   untilMs: UNTIL_MS,
-  strict: true,
   faults: false,
   conditions: { delay: { kind: 'fixed', ms: 20 } },
   protocol: ({ inbox, outbox }) =>
@@ -22,16 +21,16 @@ const stuck = (world: World) => () => world.eventually('progress', 1_000, () => 
 async function search(checks: Scenario['checks'], changes: Partial<Scenario> = {}) {
   const scenario = { ...BEATING, checks, ...changes }
   const { failure, report } = await explore({ scenario, seeds: 3, shrink: false, progress() {}, throwOnFailure: false })
-  return { failed: failure?.violation.check, hints: report.hints }
+  return { failed: failure?.violation.check, warnings: report.warnings }
 }
 
 describe('a function of world.at that is due while the nodes close', () => {
-  it('runs, and its search passes with a hint', async () => {
+  it('runs, and fails its search', async () => {
     let calls = 0
-    const { failed, hints } = await search((world) => world.at(UNTIL_MS + 1, () => calls++))
+    const { failed, warnings } = await search((world) => world.at(UNTIL_MS + 1, () => calls++))
     expect(calls).toBeGreaterThanOrEqual(3)
-    expect(failed).toBeUndefined()
-    expect(hints).toEqual([
+    expect(failed).toBe('world.at never ran')
+    expect(warnings).toEqual([
       {
         name: 'world.at never ran',
         problem: expect.stringMatching(/501 ms.*late-checks\.test\.ts:\d+/),
@@ -40,9 +39,9 @@ describe('a function of world.at that is due while the nodes close', () => {
     ])
   })
 
-  it('gets no hint if another seed begins it in time', async () => {
+  it('gets no warning if another seed begins it in time', async () => {
     const result = await search((world) => world.at(UNTIL_MS + world.seed - 2, () => {}))
-    expect(result).toEqual({ failed: undefined, hints: [] })
+    expect(result).toEqual({ failed: undefined, warnings: [] })
   })
 
   it('still fails a saved plan', () => {
@@ -50,16 +49,15 @@ describe('a function of world.at that is due while the nodes close', () => {
     expect(() => replay('seed 1; peers 2; until 500', { ...BEATING, checks })).toThrow('late')
   })
 
-  it('gets the hint in a single simulation too', () => {
-    const { peers, conditions, protocol } = BEATING
-    simulate({ peers: peers as number, conditions, protocol }, (world) => {
-      world.at(UNTIL_MS + 1, stuck(world))
-      world.run(UNTIL_MS)
-    })
-    expect(takeWarnings()).toEqual([
-      expect.stringMatching(/^world\.at never ran.*let the run last longer/),
-      expect.stringMatching(/^world\.eventually began too late/),
-    ])
+  it('fails a single simulation too', () => {
+    const { conditions, protocol } = BEATING
+    const run = (...allow: string[]) => () =>
+      simulate({ peers: 2, conditions, protocol, strict: { allow } }, (world) => {
+        world.at(UNTIL_MS + 1, stuck(world))
+        world.run(UNTIL_MS)
+      })
+    expect(run()).toThrow(/^world\.at never ran.*let the run last longer/s)
+    expect(run('world.at never ran')).toThrow(/^world\.eventually began too late/)
   })
 })
 
@@ -70,11 +68,11 @@ describe.each([false, true])('a search with async: %s', (async) => {
   })
 })
 
-it('an eventually that a timer begins while the nodes close gets a hint, even if it holds', async () => {
-  const { hints } = await search((world) => {
+it('an eventually that a timer begins while the nodes close gets a warning, even if it holds', async () => {
+  const { warnings } = await search((world) => {
     rx.timer(UNTIL_MS + 1).subscribe(() => world.eventually('progress', 1_000, () => true))
   })
-  expect(hints).toEqual([
+  expect(warnings).toEqual([
     {
       name: 'world.eventually began too late',
       problem: expect.stringMatching(/"progress" \(late-checks\.test\.ts:\d+\)/),
@@ -84,19 +82,19 @@ it('an eventually that a timer begins while the nodes close gets a hint, even if
 })
 
 it('a helper that wraps eventually does not hide a late call behind an early one', async () => {
-  const { hints } = await search((world) => {
+  const { warnings } = await search((world) => {
     const soon = (name: string) => world.eventually(name, 1_000, () => true)
     world.at(100, () => soon('early'))
     rx.timer(UNTIL_MS + 1).subscribe(() => soon('late'))
   })
-  expect(hints).toEqual([expect.objectContaining({ problem: expect.stringContaining('"late"') })])
+  expect(warnings).toEqual([expect.objectContaining({ problem: expect.stringContaining('"late"') })])
 })
 
-it('answersEveryCall gets no hint for a call at the last moment', async () => {
+it('answersEveryCall gets no warning for a call at the last moment', async () => {
   const protocol = () => rx.interval(1_000).pipe(recordCalls(() => rx.timer(5)))
   const changes = { async: true, untilMs: 2_000, protocol }
   const result = await search((world, plan) => answersEveryCall(world, plan), changes)
-  expect(result).toEqual({ failed: undefined, hints: [] })
+  expect(result).toEqual({ failed: undefined, warnings: [] })
 })
 
 describe('an eventually that begins while the run waits for another', () => {
@@ -107,23 +105,22 @@ describe('an eventually that begins while the run waits for another', () => {
     world.at(800, () => world.eventually('progress', 10_000, second))
   }
 
-  it('gets a hint in an async search', async () => {
+  it('gets a warning in an async search', async () => {
     const checks = twoChecks(() => false)
     expect(await search(checks, { async: true })).toEqual({
-      failed: undefined,
-      hints: [expect.objectContaining({ name: 'world.eventually began too late' })],
+      failed: 'world.eventually began too late',
+      warnings: [expect.objectContaining({ name: 'world.eventually began too late' })],
     })
   })
 
   it('gets none if it holds in another seed', async () => {
     const checks = twoChecks(({ seed }) => seed === 2)
-    expect(await search(checks, { async: true })).toEqual({ failed: undefined, hints: [] })
+    expect(await search(checks, { async: true })).toEqual({ failed: undefined, warnings: [] })
   })
 
-  it.each([simulate, simulateAsync])('gets a hint in %o', async (run) => {
+  it.each([simulate, simulateAsync])('gets a warning in %o', async (run) => {
     const body = twoChecks(() => false)
-    await run({ peers: 1 }, body)
-    expect(takeWarnings()).toEqual([expect.stringMatching(/^world\.eventually began too late/)])
+    await expect(async () => run({ peers: 1 }, body)).rejects.toThrow(/^world\.eventually began too late/)
   })
 
   it.each([simulate, simulateAsync])('gets none as the last of a series in %o', async (run) => {
@@ -136,4 +133,17 @@ describe('an eventually that begins while the run waits for another', () => {
     })
     expect(takeWarnings()).toEqual([])
   })
+})
+
+it('an eventually that the condition of another one adds is evaluated', () => {
+  const body = (world: World) => {
+    world.eventually('elected', 1_000, () => {
+      if (world.nowMs < 10) return false
+      stuck(world)()
+      return true
+    })
+    world.at(10, () => {})
+    world.run(2_000)
+  }
+  expect(() => simulate({ peers: 1 }, body)).toThrow('progress: did not become true')
 })

@@ -78,7 +78,7 @@ it('a failure, a report and a warning have no escape, and a name forges no line'
   const head = 'a\\u001b[2J\\nforged: got a\\u001b[2J\nforged'
   expect(() => replay(line, scenario)).toThrow(head)
   expect(`${failure}`).toContain(head)
-  replay(line, scenarioOf('other'))
+  replay(line, { ...scenarioOf('other'), strict: false })
   const [warning] = takeUnexpectedWarnings()
   for (const text of [`${failure}`, report.text, warning]) {
     expect(text).toContain('a\\u001b[2J\\nforged')

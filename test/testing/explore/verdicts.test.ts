@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { defineRequest, defineStream, handle, observe, request, serve } from '../../../src/index.ts'
 import { type ExploreOptions, type Scenario, type TraceEvent, SimulationError, explore, fake, parsePlan, renderPlan } from '../../../src/testing.ts'
 import { replay, replayAsync, simulate, simulateAsync } from '../../../src/testing.ts'
-import { RunSuspicions, hintsIn, joinSuspicions } from '../../../src/testing/simulation/run-stats/hints.ts'
+import { RunSuspicions, findingsIn, joinSuspicions } from '../../../src/testing/simulation/run-stats/hints.ts'
 import { takeUnexpectedWarnings as takeWarnings } from '../../warnings.ts'
 
 type Trace = rx.Observable<TraceEvent>
@@ -15,7 +15,6 @@ const outputs = (trace: Trace) => trace.pipe(rx.mergeMap((event) => (event.type 
 const BASE: Scenario = {
   peers: 1,
   untilMs: 500,
-  strict: true,
   faults: false,
   conditions: { delay: { kind: 'fixed', ms: 1 } },
   commands: () => [1, 2, 3].map((args) => ({ atMs: 100 * args, pid: 1, name: 'pay', args })),
@@ -173,7 +172,7 @@ describe.each([simulate, simulateAsync])('a check in %o', (run) => {
     await expect(check(true, ['a'], (trace) => rx.concat(next(trace, 'x'), next(trace, 'y')).pipe(must))).rejects.toThrow('never came')
   })
 
-  it('gets hints as warnings, unless strict is false', async () => {
+  it('fails if a part of it never ran, unless strict is false', async () => {
     const slips = async (strict?: boolean) =>
       run({ peers: 1, strict }, (world) => {
         world.at(50_000, () => {})
@@ -182,8 +181,7 @@ describe.each([simulate, simulateAsync])('a check in %o', (run) => {
       })
     await slips(false)
     expect(takeWarnings()).toEqual([])
-    await slips()
-    expect(takeWarnings()).toEqual([expect.stringMatching(/^late saw no event/), expect.stringMatching(/^world\.at never ran.*50000 ms.*verdicts\.test\.ts:\d+/)])
+    await expect(slips()).rejects.toThrow(/^late saw no event/)
   })
 })
 
@@ -214,11 +212,8 @@ describe('hints', () => {
     world.check('late', () => rx.NEVER)
   }
   it.each<[string, Partial<Scenario>]>([
-    ['no fakeFaults', { ...serving(() => sql.query('')), fakeFaults: undefined }],
-    ['no faults', { faults: undefined, recoveryMs: 500 }],
     ['late saw no event', { async: true, checks: late, protocol: (_node, _local, commands) => rx.merge(commands, rx.interval(100)) }],
     ['must ended in EmptyError', { checks: (world) => world.check('must', (trace) => trace.pipe(rx.ignoreElements(), rx.throwIfEmpty())) }],
-    ['drained never waited', { checks: (world) => world.eventually('drained', 100, () => true) }],
     [
       'world.at never ran',
       {
@@ -228,6 +223,20 @@ describe('hints', () => {
         },
       },
     ],
+    ['no faults', { faults: undefined, recoveryMs: 500 }],
+    ['no output', { protocol: (_node, _local, commands) => commands.subscribe() }],
+  ])('do not have "%s", which fails a search unless it is allowed', async (name, changes) => {
+    expect(await verdict(changes)).toEqual([name])
+    expect(await verdict({ ...changes, strict: { allow: [name] } })).toEqual(PASSES)
+  })
+
+  const talking: Scenario['protocol'] = ({ pid, outbox }, _local, commands) => commands.subscribe(() => outbox.next({ pid: 3 - pid, msg: 'hi' }))
+  const firstOfSeed2: Scenario['checks'] = (world, { seed }) => world.check('must', (trace) => trace.pipe(rx.first(() => seed === 2), rx.ignoreElements()))
+  it.each<[string, Partial<Scenario>]>([
+    ['no faults', { faults: undefined, recoveryMs: 500 }],
+    ['drained never waited', { checks: (world) => world.eventually('drained', 100, () => true) }],
+    ['must ended in EmptyError', { checks: firstOfSeed2 }],
+    ['no output', { peers: 2, protocol: talking }],
   ])('have "%s", unless it is allowed', async (name, changes) => {
     expect(await verdict(changes, 2)).toEqual([undefined, name])
     expect(await verdict({ ...changes, strict: { allow: [name] } }, 2)).toEqual(PASSES)
@@ -245,7 +254,7 @@ describe('hints', () => {
   it('are a process warning without progress, also in a strict search', async () => {
     const warn = vi.spyOn(process, 'emitWarning')
     onTestFinished(() => warn.mockRestore())
-    await search({ faults: undefined, recoveryMs: 500 }, { progress: false })
+    await search({ faults: undefined, recoveryMs: 500 }, { progress: false, seeds: 2 })
     expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('- no faults: '), 'ClusterWarning')
   })
 
@@ -256,7 +265,7 @@ describe('hints', () => {
       if (seed === 2) run.clear('cleared')
       return run.all
     })
-    for (const joined of [joinSuspicions(a!, b!), joinSuspicions(b!, a!)]) expect(hintsIn(joined)).toEqual([{ name: 'kept', problem: 'seed 1', remedy: '' }])
+    for (const joined of [joinSuspicions(a!, b!), joinSuspicions(b!, a!)]) expect(findingsIn(joined)).toMatchObject([{ name: 'kept', problem: 'seed 1', remedy: '' }])
   })
 })
 
@@ -295,9 +304,16 @@ describe('a saved line', () => {
     },
   })
   const warningsOf = async (parts: string, scenario = service()) => {
-    const run = await replayAsync(`seed 1; peers 1; until 500; ${parts}`, scenario)
-    expect(Object.keys(run)).toEqual(['plan', 'violation', 'trace', 'events', 'faults'])
-    return takeWarnings().flatMap((text) => [...text.matchAll(/^ {2}- ([^:]+)/gm)].map(([, name]) => name))
+    const line = `seed 1; peers 1; until 500; ${parts}`
+    const texts = await replayAsync(line, scenario).then(
+      (run) => (expect(Object.keys(run)).toEqual(['plan', 'violation', 'trace', 'events', 'faults']), []),
+      (error: Error) => [error.message],
+    )
+    if (texts.length > 0) {
+      await replayAsync(line, { ...scenario, strict: false })
+      expect(takeWarnings()).toEqual(texts)
+    }
+    return texts.flatMap((text) => [...text.matchAll(/^ {2}- ([^:]+)/gm)].map(([, name]) => name))
   }
 
   it.each([
@@ -308,12 +324,12 @@ describe('a saved line', () => {
     ['0 fail next call db.save; 0 command 1 pay 1', ['db.save never called']],
     ['0 command 1 checkout 1', ['command checkout never given']],
     ['0 crash 1; 5 command 1 pay 1', ['no command taken']],
-  ])('"%s" warns of %j', { tags: 'slow' }, async (parts, names) => {
+  ])('"%s" fails with %j', { tags: 'slow' }, async (parts, names) => {
     expect(await warningsOf(parts)).toEqual(names)
     expect(await warningsOf(parts, { ...service(), strict: { allow: names } })).toEqual([])
   })
 
-  it('warns of a command before the first subscription, but not of one during a restart', async () => {
+  it('fails for a command before the first subscription, but not for one during a restart', async () => {
     expect(await warningsOf('0 command 1 pay 1; 100 command 1 pay 2', service(true))).toEqual(['command pay came too early'])
     expect(await warningsOf('100 command 1 pay 1; 200 crash 1; 210 restart 1; 210 command 1 pay 2', service(true))).toEqual([])
   })
@@ -324,9 +340,14 @@ describe('a saved line', () => {
     expect(await warningsOf('0 fail next call db.save; 0 command 1 pay 1', { ...service(), commands })).toContain('db.save never called')
   })
 
-  it('warns if it has nodes both down and cut off', () => {
-    expect(parsePlan('seed 1; peers 3; until 9; healed 5; down 1; cut-off 2')).toMatchObject({ down: [2], isCutOff: true })
-    expect(takeWarnings()).toEqual([expect.stringContaining('both "down 1" and "cut-off 2"')])
+  it.each([
+    ['down 1; down 2', [false, false, true]],
+    ['down 1; cut-off 2', [false, true, true]],
+  ])('with "%s" loses both nodes', (parts, expected) => {
+    const line = `seed 1; peers 3; until 9; healed 5; ${parts}`
+    let alive: boolean[] = []
+    replay(line, { ...BASE, checks: (world) => world.at(9, () => (alive = world.pids.map((pid) => world.alive(pid)))) })
+    expect([parsePlan(line).down, alive]).toEqual([[1, 2], expected])
   })
 })
 
@@ -349,11 +370,12 @@ it.each([false, true])('a line that fails runs once, with async: %s', async (asy
 })
 
 describe('explore', () => {
-  it.each([FAILING, { checks: undefined }])('throws its failure with throwOnFailure', async (changes) => {
-    const { failure } = await search(changes)
-    const error = await search(changes, { throwOnFailure: true }).catch((thrown) => thrown)
+  it.each([FAILING, { checks: undefined }])('throws its failure and its report by default', async (changes) => {
+    const { failure, report } = await search(changes)
+    const error = await search(changes, { throwOnFailure: undefined }).catch((thrown) => thrown)
     expect(error).toBeInstanceOf(SimulationError)
-    expect([error.message, error.violation, error.toHtml()]).toEqual([`${failure}`, failure!.violation, failure!.toHtml()])
+    expect([error.violation, error.toHtml()]).toEqual([failure!.violation, failure!.toHtml()])
+    for (const text of [`${failure}`, report.text, 'pass throwOnFailure: false']) expect(error.message).toContain(text)
     expect((await search({}, { throwOnFailure: true })).seeds).toBe(10)
   })
 

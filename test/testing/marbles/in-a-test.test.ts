@@ -17,12 +17,12 @@ it('a rewrite keeps the indentation', () => {
 })
 
 it('throwOnFailure throws every difference, with its line and title', () => {
-  const run = (text: string) => runMarbleTests(text, 'a.txt', COMMANDS, { throwOnFailure: true })
+  const run = (text: string) => runMarbleTests(text, 'a.txt', COMMANDS)
   expect(run(textOf('-a-'))).toHaveLength(1)
   expect(() => run(textOf('--a') + textOf('-a-') + textOf('---'))).toThrow(
     /^a.txt:2: a message arrives\n.*\n  inbox2  --a \| inbox2  -a- +<<<\n\na.txt:16: /,
   )
-  expect(runMarbleTests(textOf('--a'), 'a.txt', COMMANDS)[0]?.difference).toContain('<<<')
+  expect(runMarbleTests(textOf('--a'), 'a.txt', COMMANDS, { throwOnFailure: false })[0]?.difference).toContain('<<<')
 })
 
 it('a misspelt option is refused', () => {

@@ -10,6 +10,8 @@ const commandsOf = (operator: OperatorFunction<unknown, unknown>): MarbleCommand
     build: (context) => ({ result: context.values('source').pipe(operator) }),
   },
 ]
+const compareAll = (text: string, path: string, commands: Parameters<typeof runMarbleTests>[2]) =>
+  runMarbleTests(text, path, commands, { throwOnFailure: false })
 const fileOf = (source: string, result: string) =>
   `# a test\nop\nsource ${source}\n----\nresult ${result}\n`
 
@@ -22,17 +24,17 @@ it.each([
   ['a 119998ms -', '119999ms -', true],
   ['a', '2m a', true],
 ])('a delay of two minutes turns "%s" into "%s": %s', (source, result, passes) => {
-  const [one] = runMarbleTests(fileOf(source, result), 'a.txt', commandsOf(delay(120_000)))
+  const [one] = compareAll(fileOf(source, result), 'a.txt', commandsOf(delay(120_000)))
   expect(one!.difference === undefined).toBe(passes)
 })
 
 it('the effect of an input after 100 s is seen beyond the end of the lanes', () => {
-  const [one] = runMarbleTests(fileOf('2m a', '120000ms -'), 'a.txt', commandsOf(delay(5)))
+  const [one] = compareAll(fileOf('2m a', '120000ms -'), 'a.txt', commandsOf(delay(5)))
   expect(one!.actual).toEqual(['result 120005ms a'])
 })
 
 it('an endless timer in a short test stops at 100 s', () => {
-  const [one] = runMarbleTests(
+  const [one] = compareAll(
     fileOf('a', '-'),
     'a.txt',
     commandsOf(() => interval(50_000)),
@@ -64,6 +66,6 @@ it.each([
   ['EPIPE', false],
 ])('an error that goes on with the line %s passes: %s', (line, passes) => {
   const commands = commandsOf(mergeMap(() => throwError(() => new Error('failed\nECONNRESET'))))
-  const [one] = runMarbleTests(`${fileOf('a', '#')}# = failed\n${line}\n`, 'a.txt', commands)
+  const [one] = compareAll(`${fileOf('a', '#')}# = failed\n${line}\n`, 'a.txt', commands)
   expect(one!.difference === undefined).toBe(passes)
 })

@@ -116,7 +116,7 @@ describe('a marble test of a cluster', () => {
     const text = ['# t', 'cluster 2', 'outbox1 -a-', '----', 'inbox1  ---', 'inbox2  -a-'].join(
       '\n',
     )
-    const [comparison] = runMarbleTests(text, 'a.txt', RUNNERS)
+    const [comparison] = runMarbleTests(text, 'a.txt', RUNNERS, { throwOnFailure: false })
     expect(comparison?.difference).toContain('inbox2  -a- | inbox2  --a   <<<')
   })
 

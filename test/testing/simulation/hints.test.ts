@@ -34,20 +34,40 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
   const test = async (options: Options, body: Body) =>
     run({ peers: 2, connected: true, protocol: messages, ...options }, body)
   const deaf: Options = { protocol: (_node, _local, _commands) => rx.NEVER }
+  const once: Options = { protocol: (_node, _local, commands) => commands.pipe(rx.take(1)) }
   const small = { connected: false, limits: { bufSize: 1 } }
 
-  const SLIPS: [string, Options, Body][] = [
+  const HINTS: [string, Options, Body][] = [
     ['would warn: node 1 has an unhandled dead letter (queue-full)', small, burst],
     ['dead letter (self)', { peers: 1, protocol: selfish, network: '(heal)' }, wait],
     ['through withSelf(node)', { peers: 1, protocol: selfish }, wait],
+    ['no envelope arrived', { connected: false }, (world) => (world.sends(1, 'a'), world.run(2))],
+    ['node 1 lost a command', once, (world) => (world.commands(1, '-a-b'), wait(world))],
+    ['no time passed', {}, (world) => expect(world.node(1).pid).toBe(1)],
+    [
+      "expectOutput(2) has values after its marbles: 'a' came in frame 21",
+      { protocol: twice },
+      (world) => (world.sends(1, 'a'), world.expectOutput(2).toBe('-a'), wait(world)),
+    ],
+  ]
+
+  it.each(HINTS)('gives the hint "%s", unless strict is false', async (hint, options, body) => {
+    const hints = collectHints()
+    await test({ ...options, strict: false }, body)
+    expect(hints).toEqual([])
+    await test(options, body)
+    expect(hints).toEqual([expect.stringContaining(hint)])
+  })
+
+  const WARNINGS: [string, Options, Body][] = [
     ['TypeError', { protocol: broken }, (world) => (world.sends(1, 'a'), wait(world))],
     ['"crash 2" was due 902 ms later, and 1 more', { network: '(heal) 1s -(crash 2)(heal)' }, wait],
     ['envelope "b" of node 1 was due', {}, (world) => (world.sends(1, 'a 1s b'), wait(world))],
     ['no protocol', { protocol: undefined }, (world) => world.expectOutput(1).toBe('-')],
     ['no time passed', {}, () => undefined],
-    ['no envelope arrived', { connected: false }, (world) => (world.sends(1, 'a'), world.run(2))],
-    ['node 1 lost a command', deaf, (world) => (world.commands(1, 'a'), wait(world))],
     ['has no third parameter', {}, (world) => (world.commands(1, '-'), wait(world))],
+    ['no time passed', {}, (world) => world.always('up', () => world.node(1).pid === 1)],
+    ['node 1 took no command', deaf, (world) => (world.commands(1, 'a'), wait(world))],
     [
       'expectInbox(1): the run ended before its marbles',
       {},
@@ -61,19 +81,17 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
       { ...deaf, network: '(crash 1)' },
       (world) => (world.commands(1, '-a'), wait(world)),
     ],
-    [
-      "expectOutput(2) has values after its marbles: 'a' came in frame 21",
-      { protocol: twice },
-      (world) => (world.sends(1, 'a'), world.expectOutput(2).toBe('-a'), wait(world)),
-    ],
   ]
 
-  it.each(SLIPS)('gives the hint "%s", unless strict is false', async (hint, options, body) => {
+  it.each(WARNINGS)('fails with "%s", and names the way out', async (text, options, body) => {
     const hints = collectHints()
     await test({ ...options, strict: false }, body)
     expect(hints).toEqual([])
-    await test(options, body)
-    expect(hints).toEqual([expect.stringContaining(hint)])
+    const error = await test(options, body).catch((thrown) => thrown)
+    expect(error.message).toContain(text)
+    const { check } = error.violation
+    expect(error.message).toContain(`set strict: { allow: [${JSON.stringify(check)}] }`)
+    await test({ ...options, strict: { allow: [check] } }, body)
   })
 
   const RIGHT: [string, Options, Body][] = [
@@ -122,7 +140,7 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
   it('names the file and line of the test in a hint', async () => {
     const hints = collectHints()
     const [, line] = /hints\.test\.ts:(\d+)/.exec(new Error('here').stack ?? '')!
-    await run({ peers: 1 }, () => undefined)
+    await run({ peers: 1 }, (world) => void world.node(1))
     expect(hints).toEqual([expect.stringContaining(`(in the test at hints.test.ts:${Number(line) + 1})`)])
   })
 
@@ -169,11 +187,19 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
 })
 
 it.each([
-  ['show=output', ['in the marble test "a burst", no protocol', 'queue-full']],
+  ['show=inbox', ['in the marble test "a burst", a real node 1 would warn']],
   ['show=dead', []],
 ])('a text test with %s gives its hints', (show, expected) => {
   const hints = collectHints()
   const text = `# a burst\ncluster 2 opening bufSize=1 ${show}\noutbox1 (abc)\n----`
-  runMarbleTests(text, 'burst.txt', [clusterCommand()])
-  expect(hints.toReversed()).toEqual(expected.map((one) => expect.stringContaining(one)))
+  runMarbleTests(text, 'burst.txt', [clusterCommand()], { throwOnFailure: false })
+  expect(hints).toEqual(expected.map((one) => expect.stringContaining(one)))
+})
+
+it.each([
+  ['show=output', 'no protocol: the test watches outputs'],
+  ['protocol=broken', 'TypeError in replyWith'],
+])('a text test with %s fails with "%s"', (options, message) => {
+  const text = `# a slip\ncluster 2 ${options}\noutbox1 a---\n----`
+  expect(() => runMarbleTests(text, 'slip.txt', [clusterCommand({ broken })])).toThrow(message)
 })

@@ -148,8 +148,9 @@ describe.each([simulate, simulateAsync])('a command in %o', (run) => {
   })
 
   it('leaves a third parameter its default', () => {
-    allowWarnings(/^node 1 lost a command|without a default \(in the test/)
-    return test({ protocol: (_node, _local, word = 'hi') => rx.of(word) }, (world) => {
+    allowWarnings(/^node 1 lost a command/)
+    const strict = { allow: ['world.commands', 'node 1 took no command'] }
+    return test({ strict, protocol: (_node, _local, word = 'hi') => rx.of(word) }, (world) => {
       world.commands(1, 'a')
       world.expectOutput(1).toBe('a', { a: 'hi' })
     })

@@ -44,7 +44,7 @@ interface ProcessTactics {
 
 export function processTacticsOf(scenario: Scenario, seed: number): ProcessTactics {
   const random = seededRandom(seed + TACTICS_SEED_OFFSET)
-  const mayDisturb = !hasStyle(scenario, seed) || random() < SHARE_BESIDE_STYLES
+  const mayDisturb = !hasStyle(scenario, { seed, faults: [] }) || random() < SHARE_BESIDE_STYLES
   return {
     hasCrashes: mayDisturb && random() < SHARES.crashes,
     hasLateLinks: mayDisturb && random() < SHARES.lateLinks,

@@ -69,7 +69,8 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   // are easier to time on a steady network.
   const hasRounds = isInRounds(scenario, seed)
   const isOnlyTargeted = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
-  const isSteady = hasRounds || isOnlyTargeted || (hasStyle(scenario, seed) && delayRandom() < 0.7)
+  const isSteady =
+    hasRounds || isOnlyTargeted || (hasStyle(scenario, { seed, faults: [] }) && delayRandom() < 0.7)
   const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
   const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
   const generated =
@@ -98,7 +99,7 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   if (isOnlyTargeted) return { ...commanded, faults: [] }
   if (hasRounds) return withProcessFaults(scenario, arrangeRounds(scenario, commanded))
   let arranged: Plan = commanded
-  if (hasStyle(scenario, seed))
+  if (hasStyle(scenario, plan))
     arranged = withStalledDisks(scenario, arrangePlan(scenario, arranged))
   if (scenario.async === true) arranged = arrangeAsyncPlan(scenario, arranged)
   return withProcessFaults(scenario, withEarlyCrashes(withLongOutage(scenario, arranged)))

@@ -162,7 +162,7 @@ export function* planRun(
       if (rate !== 1)
         world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
-    if (targetedFaults !== undefined && hasStyle(scenario, plan.seed))
+    if (targetedFaults !== undefined && hasStyle(scenario, plan))
       targetSavesAndEnvelopes(world, scenario, plan, targetedFaults, injector.outages)
     if (targetedFaults !== undefined && hasProcessFaults(scenario))
       targetProcesses(world, scenario, plan, targetedFaults)

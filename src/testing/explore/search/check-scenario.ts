@@ -105,12 +105,12 @@ export function checkScenario(call: string, scenario: Scenario): void {
     throw invalidArgument(name, [`spared: there is no node ${unknown}, the last is ${lastPid}`])
   if (faults) checkFaultOptions(`${name}.faults`, faults)
   if (recoveryStylesOf(scenario).length > 0) return
-  if (scenario.isRecovered !== undefined && scenario.maxDown === undefined)
-    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown or recoveryFaults'])
   if (scenario.recoveryFaults)
     throw invalidArgument(name, [
       "recoveryFaults: it has no effect unless the scenario allows crashes and 'delay', or 'timeout' and 'drop'",
     ])
+  if (scenario.isRecovered !== undefined && scenario.maxDown === undefined)
+    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown or recoveryFaults'])
 }
 
 /**

@@ -103,8 +103,8 @@ export function shrink(
  * result.
  */
 const STARTS_MAX = 3
-/** The random search ends after this many steps without improvement, plus the failure's `cost`. */
-const IDLE_STEPS_MAX = 300
+/** The random search ends after this many steps without improvement. */
+const IDLE_STEPS_MAX = 200
 /**
  * Maximum number of extra runs for the final cleanup and for finding the outputs that matter.
  * Schedule shrinking gets as many again.
@@ -244,12 +244,15 @@ class Shrinker {
       this.#runsLeft = budgetShare
       // Do not split the time: one fully shrunk plan is better than three half-shrunk ones.
       this.#endBy(STAGE_ENDS.search)
-      const candidate = yield* this.#mutateRandomly(yield* this.#minimize(start))
+      const candidate = yield* this.#minimize(start)
       if (best === undefined || cost(candidate) < cost(best)) best = candidate
       budget -= budgetShare - this.#runsLeft
     }
+    this.#runsLeft = budget
+    // Mutate only the best plan, because most mutations bring nothing.
+    const mutated = yield* this.#mutateRandomly(best as FailingRun)
     this.#endBy(STAGE_ENDS.polish)
-    const polished = yield* this.#polish(best as FailingRun)
+    const polished = yield* this.#polish(mutated)
     const result = yield* this.#finish(polished)
     if (!this.#awaitsSchedule || eventsOf(result) <= READABLE_EVENTS) return result
     const smaller = yield* this.#finish(yield* this.#smallerSchedule(polished, foundPlan))
@@ -389,7 +392,7 @@ class Shrinker {
     const random = seededRandom(start.run.plan.seed)
     const minPeers = minPeersOf(this.#scenario)
     let best = start
-    for (let steps = 0; !this.#isSpent && steps < IDLE_STEPS_MAX + cost(best); steps++) {
+    for (let steps = 0; !this.#isSpent && steps < IDLE_STEPS_MAX; steps++) {
       const failing = yield* this.#run(mutatePlan(random, best.run.plan, minPeers))
       if (failing === undefined || cost(failing) > cost(best)) continue
       if (cost(failing) < cost(best)) steps = 0

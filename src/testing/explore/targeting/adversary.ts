@@ -22,6 +22,7 @@ import { recoveryStyleOf } from './recovery-style.ts'
 import { isInRounds } from './rounds.ts'
 import { targetSaves } from './saves.ts'
 import { type Send, Sends } from './sends.ts'
+import { targetLinks } from './slow-links.ts'
 import { targetStragglers } from './stragglers.ts'
 import { targetSuccessors } from './successors.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
@@ -103,6 +104,14 @@ export function targetSavesAndEnvelopes(
   if (isInRounds(scenario, plan.seed)) return
   const style = turnoverOf(scenario, plan.seed)
   const turnover = style && new Turnover(world, scenario, plan, targeted, style)
+  if (!scenario.envelopeFaults) {
+    const note = targetLinks(world, scenario, plan, targeted, turnover === undefined)
+    world.wholeTrace.subscribe((event) => {
+      turnover?.note(event)
+      if (turnover?.isActive !== true) note(event)
+    })
+    return
+  }
   const sends = new Sends()
   const adversary = new Adversary(world, scenario, plan, targeted)
   world.trace.subscribe((event) => {

@@ -11,7 +11,8 @@ import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 export const ENVELOPE_KINDS: readonly string[] = ['drop', 'duplicate', 'delay', 'reorder', 'self']
 /** The kinds that `timingFaults` may list. */
 export const TIMING_KINDS: readonly string[] = ['timeout', 'disk-stall']
-const PROCESS_KINDS: readonly string[] = ['crash', 'power-off', 'pause']
+/** The kinds of `faults.kinds` that styles use. */
+const REAL_KINDS: readonly string[] = ['crash', 'power-off', 'pause', 'partition', 'cut', 'one-way']
 const SEED_OFFSET = 5 * 2 ** 40
 
 /**
@@ -221,14 +222,10 @@ export function allowedKinds({
   faults = {},
 }: Scenario): ReadonlySet<string> {
   const ofEnvelopes = envelopeFaults === true ? ENVELOPE_KINDS : envelopeFaults || []
-  const kinds = faults === false ? [] : (faults.kinds ?? PROCESS_KINDS)
-  const ofProcesses = kinds.map((kind) => (kind === 'blackout' ? 'crash' : kind))
+  const kinds = faults === false ? [] : (faults.kinds ?? REAL_KINDS)
+  const real = kinds.map((kind) => (kind === 'blackout' ? 'crash' : kind))
   const ofTiming = timingFaults === true ? TIMING_KINDS : timingFaults || ['disk-stall']
-  return new Set([
-    ...ofEnvelopes,
-    ...ofTiming,
-    ...ofProcesses.filter((kind) => PROCESS_KINDS.includes(kind)),
-  ])
+  return new Set([...ofEnvelopes, ...ofTiming, ...real.filter((kind) => REAL_KINDS.includes(kind))])
 }
 
 /** Returns the most severe kind of crash that is allowed, if any. */

@@ -114,7 +114,8 @@ export function turnoverOf(
 ): { readonly tactics: TurnoverTactics; readonly random: Random } | undefined {
   const random = seededRandom(seed + SEED_OFFSET)
   const style = styleAt(random())
-  if (style === undefined || !allowedKinds(scenario).has('drop')) return undefined
+  const allowed = allowedKinds(scenario)
+  if (style === undefined || !(allowed.has('drop') || allowed.has('partition'))) return undefined
   const oneOf = oneOfFrom(random)
   const tactics: TurnoverTactics = {
     needsLeader: true,

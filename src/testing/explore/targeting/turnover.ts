@@ -170,11 +170,11 @@ export class Turnover {
    * @param usual the probability of a fault, unless this kind was chosen as `fatal`; 0 means `RARE`
    */
   #react(pid: Pid, kind: string, usual: number, receiver?: Pid): void {
-    const { nowMs, envelopes } = this.#world
+    const { nowMs } = this.#world
     const { kinds, moments, restart, forget, dwell } = this.#tactics
     const random = this.#random
     if (nowMs < this.#busyUntilMs || !this.#targets.includes(pid)) return
-    if (envelopes.isolated.includes(pid)) return
+    if (this.#isIsolated(pid)) return
     const ofKind = this.#kinds.get(kind) ?? {
       fatal: random() < kinds ? this.#oneOf(0.3, 1) : undefined,
       count: 0,
@@ -195,14 +195,18 @@ export class Turnover {
           ]
     if (random() < forget) {
       this.#faults.inject(restarts, 0)
-      const witnesses = this.#targets.filter(
-        (one) => one !== pid && !envelopes.isolated.includes(one),
-      )
+      const witnesses = this.#targets.filter((one) => one !== pid && !this.#isIsolated(one))
       const witness = witnesses.find((one) => one === receiver) ?? this.#oneOf(...witnesses)
       if (witness !== undefined)
         this.#isolate(witness, this.#oneOf(STEPS.unanswered, 3 * ROUND_STEPS))
     } else this.#isolate(pid, STEPS[this.#oneOf(...moments)], random() < restart ? restarts : [])
     this.#busyUntilMs += dwell * (0.2 + random()) * this.#endMs
+  }
+
+  #isIsolated(pid: Pid): boolean {
+    const { envelopes, conditions, pids } = this.#world
+    if (this.#allowed.has('drop')) return envelopes.isolated.includes(pid)
+    return 2 * pids.filter((other) => conditions.blocked(pid, other)).length >= pids.length
   }
 
   /**
@@ -213,9 +217,12 @@ export class Turnover {
     const room = Math.max(0, Math.floor((this.#targets.length - 1) / 2) - 1)
     const others = shuffled(this.#random, this.#targets).filter((other) => other !== pid)
     const pids = [pid, ...others.slice(0, this.#oneOf(0, room, room))].toSorted((a, b) => a - b)
-    this.#busyUntilMs = this.#faults.inject(
-      [{ type: 'isolate', pids }, ...further],
-      inSteps * this.#stepMs,
-    )
+    const rest = this.#world.pids.filter((other) => !pids.includes(other))
+    if (rest.length === 0) return
+    // Unless envelopes may be lost, use a partition, which only holds them.
+    const fault: Fault = this.#allowed.has('drop')
+      ? { type: 'isolate', pids }
+      : { type: 'partition', groups: [pids, rest] }
+    this.#busyUntilMs = this.#faults.inject([fault, ...further], inSteps * this.#stepMs)
   }
 }

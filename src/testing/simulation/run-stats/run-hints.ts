@@ -11,6 +11,10 @@ import type { RunStats } from './run-stats.ts'
 export class RunHints {
   /** Whether the test has injected a fault so far. */
   hasFault = false
+  /** Whether the test has taken a node to call it, as with `world.as`. */
+  hasUsedNode = false
+  /** Whether the test has a check that needs events, such as `always`. */
+  hasCheck = false
   /** How many envelopes have been sent, and whether any has arrived or become a dead letter. */
   readonly envelopes = { sent: 0, isSettled: false }
   readonly #runStats: RunStats
@@ -53,8 +57,10 @@ export class RunHints {
     this.#isOver = true
     const { sent, isSettled } = this.envelopes
     const remedy = 'Let the run last longer, with world.run or world.sleep'
+    // A test may only call a node and assert on the result, for which no time must pass.
+    const report = this.hasUsedNode && !this.hasCheck && sent === 0 ? 'hint' : 'untested'
     if (lastedMs === 0)
-      this.#runStats.untested('no time passed', 'the test ended as it began', remedy)
+      this.#runStats[report]('no time passed', 'the test ended as it began', remedy)
     else if (sent > 0 && !isSettled && !this.hasFault)
       this.#runStats.hint('no envelope arrived', 'all were still under way at the end', remedy)
   }

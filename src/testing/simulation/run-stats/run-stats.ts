@@ -206,8 +206,9 @@ export class RunStats implements HandlerObserver {
 
   /** Returns the first warning that fails this run, if it is the test's only run. */
   firstWarning(): ExploreWarning | undefined {
-    const findings = findingsIn(this.suspicions.all)
-    return findings.find(({ name, isHint }) => !isHint && this.objectsTo(name))
+    return [...this.suspicions.all.values()].find(
+      (one) => one && !one.isHint && this.objectsTo(one.name),
+    )
   }
 
   /**

@@ -120,27 +120,9 @@ describe('processFaults', () => {
     await expect(explore({ scenario })).rejects.toThrow(/processFaults: expected/)
   })
 
-  it.each([
-    [{ processFaults: undefined }, 1],
-    [{ processFaults: true }, 0],
-    [{ processFaults: undefined, envelopeFaults: ['delay'] }, 0],
-  ] as const)('with %j, %i lines of the summary name it, and a strict search passes', async (more, count) => {
-    const { report, failure } = await explore({ scenario: { ...SCENARIO, ...more, strict: true }, seeds: 2, progress: () => {}, throwOnFailure: false })
-    expect(report.text.split('\n').filter((line) => line.includes('processFaults'))).toHaveLength(count)
-    expect(JSON.stringify([report.warnings, report.hints])).not.toContain('processFaults')
-    expect(failure).toBeUndefined()
+  it('is the default', () => {
+    expect(SCENARIO.processFaults).toBeUndefined()
+    expect(faultsOf({}, 5)).toEqual(faultsOf({ processFaults: true }, 5))
+    expect(faultsOf({}, 5)).not.toEqual(faultsOf({ processFaults: false }, 5))
   })
-})
-
-it('the shrinker tries a crash with fewer losses, a plain resume, and fewer nodes', () => {
-  const plan = parsePlan('seed 1; peers 3; until 9; 1 crash 1 losing 2,3; 2 resume 3 inbox-first')
-  expect([...simplifyFaults(plan), ...fewerPeers(plan)].map((one) => renderPlan(one).split('until 9; ')[1])).toEqual([
-    '1 crash 1; 2 resume 3 inbox-first',
-    '1 crash 1 losing 3; 2 resume 3 inbox-first',
-    '1 crash 1 losing 2; 2 resume 3 inbox-first',
-    '1 crash 1 losing 2,3; 2 resume 3',
-    '1 crash 1 losing 2',
-    '1 crash 1 losing 2; 2 resume 2 inbox-first',
-    '2 resume 2 inbox-first',
-  ])
 })

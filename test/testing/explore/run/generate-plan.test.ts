@@ -1,7 +1,7 @@
 /** What a seed makes of a scenario. */
 import { describe, expect, it } from 'vitest'
 import { arrangeAsyncPlan } from '../../../../src/testing/explore/targeting/arrange-async-plan.ts'
-import { generateCalmPlan, generatePlan, generateSmallPlan, hasTargetedFaults, minPeersOf } from '../../../../src/testing/explore/run/generate-plan.ts'
+import { generateCalmPlan, generatePlan, generateSmallPlan, minPeersOf } from '../../../../src/testing/explore/run/generate-plan.ts'
 import type { Scenario } from '../../../../src/testing/explore/scenario.ts'
 import { seeds } from '../targeting/targeted-runs.ts'
 import { planOf } from '../events.ts'
@@ -27,18 +27,14 @@ it('a calm plan has no faults and no delay, and hastens the commands before the 
   expect(generateCalmPlan(scenario, 1, true).untilMs).toBe(2_000)
 })
 
-it('only an async scenario keeps its nodes while it is shrunk', () => {
+it('a scenario keeps its smallest peers while it is shrunk, unless minPeers is less', () => {
   const scenarios = [{}, { async: true }, { async: true, minPeers: 1 }].map((more): Scenario => ({ ...idle, peers: [3, 5], ...more }))
-  expect(scenarios.map(minPeersOf)).toEqual([2, 3, 1])
+  expect(scenarios.map(minPeersOf)).toEqual([3, 3, 1])
 })
 
 it('a small plan has from minPeers nodes up to those of the scenario', () => {
   const countsOf = (minPeers: number) => new Set(seeds(20).map((seed) => generateSmallPlan({ ...idle, minPeers }, seed).peers))
   expect([1, 9].map(countsOf)).toEqual([new Set([1, 2, 3]), new Set([3])])
-})
-
-it('faults on envelopes or on fakes are targeted', () => {
-  expect([{}, { envelopeFaults: true }, { fakeFaults: true }].map((more) => hasTargetedFaults({ ...idle, ...more }))).toEqual([false, true, true])
 })
 
 describe('an async plan', () => {
@@ -69,7 +65,7 @@ describe('an async plan', () => {
   })
 
   it('is arranged when it is generated', () => {
-    const scenario: Scenario = { ...idle, fakeFaults: true, commands: () => [{ atMs: 0.5, pid: 1, name: 'go' }] }
+    const scenario: Scenario = { ...idle, processFaults: false, commands: () => [{ atMs: 0.5, pid: 1, name: 'go' }] }
     expect([false, true].map((async) => generatePlan({ ...scenario, async }, 1).commands[0]?.atMs)).toEqual([0.5, 1])
   })
 })

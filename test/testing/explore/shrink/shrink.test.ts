@@ -76,7 +76,7 @@ const many = (count: number, part: string) => Array.from({ length: count }, (_, 
 
 describe('shrinking', () => {
   it('leaves the needed events and nodes, early, with a plain fault and without a delay', async () => {
-    const scenario = failingIf((line) => /delay next a.*command \d go/.test(line))
+    const scenario = { ...failingIf((line) => /delay next a.*command \d go/.test(line)), minPeers: 2 }
     const { line } = await shrunk(scenario, 'peers 4; delay 1..5ms; 130 delay next a 37ms; 200 pause 2; 300 command 4 go; 400 command 1 idle', { runs: 60 })
     expect(line).toMatch(/^seed \d+; peers 2; until 1000; 0 delay next a 1ms; 0 command 2 go$/)
   })

@@ -28,7 +28,7 @@ const paying = (pay: (order: number) => string | Promise<string>): Scenario => (
     return commands.pipe(rx.mergeMap(({ args }) => request(node, 2, Pay, args as number).pipe(rx.map(({ msg }) => msg), ignoreErrors())))
   },
 })
-const typo = paying((order) => (order === 3 ? (order as unknown as string).trim() : 'paid'))
+const typo: Scenario = { ...paying((order) => (order === 3 ? (order as unknown as string).trim() : 'paid')), strict: false }
 
 describe('the report', () => {
   it('counts commands, outputs and calls, and warns once without changing the verdict', async () => {
@@ -104,9 +104,9 @@ describe('strict', () => {
         world.run(1)
       })
     await expect(check(true, counted)).rejects.toThrow('three: 2 outputs')
-    await check(true, (trace) => trace.pipe(rx.first(({ type }) => type === 'crashed'), rx.map(String)))
+    await expect(check(true, (trace) => trace.pipe(rx.first(({ type }) => type === 'crashed'), rx.map(String)))).rejects.toThrow('three ended in EmptyError')
     await check(false, counted)
-    expect(takeWarnings()).toEqual([expect.stringContaining('three ended in EmptyError'), expect.stringContaining('three at completion')])
+    expect(takeWarnings()).toEqual([])
   })
 
   it('does not shrink a wrong count to a plan that fails the fixed protocol too', async () => {

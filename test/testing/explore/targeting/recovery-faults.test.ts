@@ -5,7 +5,6 @@ import { BROADCAST } from '../../../../src/index.ts'
 import {
   type Scenario,
   type TraceEvent,
-  explore,
   parsePlan,
   renderPlan,
 } from '../../../../src/testing.ts'
@@ -195,20 +194,13 @@ describe('a scenario', () => {
   })
 
   it.each([
-    [{ recoveryFaults: undefined, maxDown: 1 }, true],
-    [{ recoveryFaults: undefined, isRecovered: undefined }, false],
-    [{}, false],
-  ])(
-    'passes a strict search, which names recoveries only if it left them out (%#)',
-    async (options, isNamed) => {
-      const strict = { allow: ['no checks'] }
-      const { report } = await explore({
-        scenario: { ...scenario, ...options, strict },
-        seeds: 2,
-        progress: false,
-        throwOnFailure: true,
-      })
-      expect(report?.text.includes('set recoveryFaults: true')).toBe(isNamed)
-    },
-  )
+    [undefined, 0.25],
+    [true, 0.75],
+    [false, 0],
+  ])('with recoveryFaults: %s gives the recovery styles %d of the seeds', (recoveryFaults, share) => {
+    const options = { ...scenario, envelopeFaults: true, timingFaults: true, recoveryFaults }
+    const styles = Array.from({ length: 2_000 }, (_, seed) => recoveryStyleOf(options, seed)).filter(Boolean)
+    expect(styles.length / 2_000).toBeCloseTo(share, 1)
+    expect(new Set(styles).size).toBe(share === 0 ? 0 : 3)
+  })
 })

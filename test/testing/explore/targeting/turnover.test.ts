@@ -14,6 +14,7 @@ import { arrival, output, planOf, rounds, sent, started } from '../events.ts'
 import { idle } from '../idle-runs.ts'
 import { routeOf, stubWorld, textsOf } from './stub-world.ts'
 
+const lossy: Scenario = { ...idle, envelopeFaults: true, recoveryFaults: false }
 const CALM: TurnoverTactics = { needsLeader: false, payload: 0, answers: 0, kinds: 0, forget: 0, moments: ['unheard'], restart: 0, dwell: 0, startsIsolated: false, echo: 0 }
 const put = (atMs: number, pid: number, to: number, entry = atMs) => sent(atMs, pid, to, { type: 'put', entries: [entry] })
 
@@ -21,7 +22,7 @@ const put = (atMs: number, pid: number, to: number, entry = atMs) => sent(atMs, 
 function withTurnover(tactics: Partial<TurnoverTactics>, more: Partial<Scenario> & { peers?: number } = {}, draw = 0.5) {
   const parts = stubWorld(more.peers)
   const plan = planOf('until 2000; healed 1000; delay 2ms')
-  const turnover = new Turnover(parts.world, { ...idle, ...more }, plan, parts.targeted, { tactics: { ...CALM, ...tactics }, random: () => draw })
+  const turnover = new Turnover(parts.world, { ...lossy, ...more }, plan, parts.targeted, { tactics: { ...CALM, ...tactics }, random: () => draw })
   /** Returns all faults so far. */
   const after = (...events: readonly TraceEvent[]) => {
     for (const event of events) {
@@ -161,23 +162,23 @@ describe('an echo', () => {
 })
 
 describe('the seeds', () => {
-  const tacticsOf = (seed: number) => turnoverOf(idle, seed)?.tactics
+  const tacticsOf = (seed: number) => turnoverOf(lossy, seed)?.tactics
 
-  it('have a turnover in 56 of 100, and never without drops', () => {
+  it('have a turnover in 56 of 100, and never without drops or partitions', () => {
     expect(seeds(2_000).filter(tacticsOf).length / 2_000).toBeCloseTo(0.56, 1)
-    expect(seeds(20).filter((seed) => turnoverOf({ ...idle, envelopeFaults: ['delay'] }, seed))).toEqual([])
+    expect(seeds(20).filter((seed) => turnoverOf({ ...idle, envelopeFaults: ['delay'], faults: false }, seed))).toEqual([])
   })
 
   it('of one style are found in their order', () => {
     const forgetful = seeds(100).filter((seed) => tacticsOf(seed)?.needsLeader === false)
-    const like = seedsLike(idle, forgetful[3]!)
+    const like = seedsLike(lossy, forgetful[3]!)
     expect(forgetful.map(() => like.next().value)).toEqual(forgetful)
   })
 
   it('with a turnover isolate a leader, as the line of their plan does again', () => {
     const protocol: Scenario['protocol'] = (node) =>
       node.pid === 1 ? interval(20).subscribe((count) => node.outbox.next({ pid: 2, msg: { entries: [count] } })) : node.inbox
-    const scenario: Scenario = { peers: 3, untilMs: 300, faults: false, envelopeFaults: true, protocol }
+    const scenario: Scenario = { peers: 3, untilMs: 300, faults: false, envelopeFaults: true, recoveryFaults: false, protocol }
     const effects = (trace: readonly TraceEvent[]) => trace.filter((event) => !('envelope' in event))
     for (const seed of seeds(8)) {
       const { plan, trace } = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, targetedFaults: [] })

@@ -210,11 +210,12 @@ describe('a failed expectation', () => {
   })
 
   it('ignores events after the marbles', () => {
-    allowWarnings(/^the run ended too early/)
+    allowWarnings(/has values after its marbles/)
     expect(
       failureOf((world) => {
         world.sends(1, 'a--b')
         world.expectInbox(2).toBe('-a')
+        world.run(10)
       }),
     ).toBeUndefined()
   })
