@@ -221,11 +221,11 @@ it('Figure 8 is not as drawn without the commit rule', async () => {
     read('examples/raft.ts'),
     sampleOf('docs/tutorial/raft-as-streams.md', 'runMarbleTests('),
   )
-  const printed = await run(
+  const drawing = run(
     source,
     ['node_modules/rx-cluster/', ''],
     ["writeFileSync('figure-8.svg', renderSvg(located.test))", ''],
     ['rx.filter((index) => termAt(index) === term),', ''],
   )
-  expect(printed).toMatch(/output1 .*x/)
+  await expect(drawing).rejects.toThrow(/output1 .*x/)
 })

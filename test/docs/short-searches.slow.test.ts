@@ -22,7 +22,7 @@ type Name = keyof typeof SOURCES
 
 /** Searches with the page's scenario, and leaves out the page's own call of `explore`. */
 async function search(name: Name, seeds: number, ...edits: readonly Edit[]) {
-  const source = `${SOURCES[name].split('const { failure')[0]}\nexport { scenario }`
+  const source = `${SOURCES[name].split(/^const (?:\{ failure|\{ seeds|options =)/m)[0]}\nexport { scenario }`
   const { scenario } = await importSample<{ scenario: Scenario }>(source, ...edits)
   return explore({ scenario, seeds, shrink: false, progress: () => {}, throwOnFailure: false })
 }
@@ -51,7 +51,7 @@ it.each<[Name, readonly Edit[]]>([
 ])('the right %s passes, with pauses in a sixth of the seeds', async (name, edits) => {
   const { failure, report, coverage } = await search(name, 100, ...edits)
   expect(failure?.toString()).toBeUndefined()
-  expect(report.text).not.toMatch(/not tried (partitions|pauses|envelopeFaults)/)
+  expect(report.hints).toEqual([])
   expect(coverage['pause']).toBeGreaterThan(100 / 6)
 })
 

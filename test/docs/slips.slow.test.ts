@@ -14,7 +14,7 @@ const joined = (...files: string[]) => files.join('\n').replaceAll(/^import .* f
 
 /** Each without its bug. */
 const SOURCES = {
-  counter: `${blocksOf('exploring')[0]!.split('const { failure')[0]!.replace('rx.retry(3),', '')}\nexport default counter`,
+  counter: `${blocksOf('exploring')[0]!.split('const shrink')[0]!.replace('rx.retry(3),', '')}\nexport default counter`,
   payments: joined(...blocksOf('simulate-async-code').slice(1, 3), 'export default scenario').replace('charge(order)', 'charge(order, order)'),
   raft: joined(read('examples/raft.ts'), read('examples/raft-scenario.ts'), 'export default raftScenario(raft)'),
 }

@@ -236,7 +236,7 @@ describe('hints', () => {
     ['no faults', { faults: undefined, recoveryMs: 500 }],
     ['drained never waited', { checks: (world) => world.eventually('drained', 100, () => true) }],
     ['must ended in EmptyError', { checks: firstOfSeed2 }],
-    ['no output', { peers: 2, protocol: talking }],
+    ['no output', { peers: 2, protocol: talking, checks: (world) => world.sometimes('a send', ({ type }) => type === 'sent') }],
   ])('have "%s", unless it is allowed', async (name, changes) => {
     expect(await verdict(changes, 2)).toEqual([undefined, name])
     expect(await verdict({ ...changes, strict: { allow: [name] } }, 2)).toEqual(PASSES)

@@ -34,10 +34,10 @@ it.each([
   ['pause', 60_000],
 ] as const)('simulate passes after a %s during a close with a closeTimeoutMs of %i', (type, ms) => {
   // The fault comes after the test's body on purpose, while the nodes close.
-  allowWarnings(/the run ended too early/)
+  const strict = { allow: ['the run ended too early', 'no time passed'] }
   const network = [{ atMs: 1_000, fault: { type, pid: 1 } }]
   const run = () =>
-    simulate({ peers: 2, connected: true, limits: { closeTimeoutMs: ms }, network }, (world) => {
+    simulate({ peers: 2, connected: true, limits: { closeTimeoutMs: ms }, network, strict }, (world) => {
       world.crash(2)
       world.as(1, (node) => node.outbox.next({ pid: 2, msg: 'a' }))
     })

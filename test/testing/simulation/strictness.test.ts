@@ -138,6 +138,7 @@ describe('a fault', () => {
   it('whose result already holds changes nothing', () => {
     simulate({ peers: 2 }, (world) => {
       world.inject('resume 2; pause 2; pause 2; crash 2; crash 2; resume 2; heal; restore 1-2')
+      world.run(1)
       expect(world.alive(2)).toBe(false)
     })
   })

@@ -9,7 +9,7 @@ import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
 import { DEFAULT_KINDS } from './chaos-options.ts'
 import { randomSplit } from './chaos.ts'
-import { hasProcessFaults, hasStyle } from './default-faults.ts'
+import { hasProcessFaults } from './default-faults.ts'
 import { targetsOf } from './lasting-faults.ts'
 
 const TACTICS_SEED_OFFSET = 53 * 2 ** 40
@@ -20,7 +20,7 @@ const LINKS_SEED_OFFSET = 59 * 2 ** 40
  */
 const SHARES = { crashes: 0.5, lateLinks: 0.25, inboxFirst: 0.5 }
 /**
- * The fraction of the seeds with a style that may also get crashes or late links. It is low
+ * With `envelopeFaults`, the fraction of seeds that may also get crashes or late links. It is low
  * because these disrupt the carefully timed message faults.
  */
 const SHARE_BESIDE_STYLES = 1 / 3
@@ -42,9 +42,9 @@ interface ProcessTactics {
   readonly isInboxFirst: boolean
 }
 
-export function processTacticsOf(scenario: Scenario, seed: number): ProcessTactics {
+export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): ProcessTactics {
   const random = seededRandom(seed + TACTICS_SEED_OFFSET)
-  const mayDisturb = !hasStyle(scenario, { seed, faults: [] }) || random() < SHARE_BESIDE_STYLES
+  const mayDisturb = !envelopeFaults || random() < SHARE_BESIDE_STYLES
   return {
     hasCrashes: mayDisturb && random() < SHARES.crashes,
     hasLateLinks: mayDisturb && random() < SHARES.lateLinks,

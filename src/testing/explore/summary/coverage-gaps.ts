@@ -104,7 +104,7 @@ export function* coverageGapsIn(
  * any of these.
  */
 function* missingWork(
-  { runStats: counts, firstErrors }: SeedCounts,
+  { runStats: counts, firstErrors, checks }: SeedCounts,
   scenario: Scenario,
 ): Iterable<Finding & { readonly attempts?: number }> {
   const neverAnswered = (name: string, outcomes: Outcomes, whose: string, remedy: string) => {
@@ -159,13 +159,14 @@ function* missingWork(
     if (!heard)
       yield warning(`${name} never heard`, `no listener got any of ${published} messages`, remedy)
   }
-  // Checks may read the calls of fakes or the messages instead of outputs.
+  // Checks may read the calls of fakes instead of outputs. A `sometimes` that has held shows that
+  // they see what they need.
   if (!counts.has('output') && !counts.has('method'))
     yield {
       name: 'no output',
       problem: 'no protocol emitted a value in any seed',
       remedy: 'Emit each success, or pass it to local.output',
-      isHint: Boolean(counts.get('run')?.get('calls')?.get('messages')),
+      isHint: [...checks.values()].some((seeds) => seeds > 0),
     }
 }
 

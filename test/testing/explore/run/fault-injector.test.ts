@@ -1,4 +1,4 @@
-/** Which disk faults the heal at the end of a plan ends. */
+/** Which faults the heal at the end of a plan ends. */
 import { switchMap } from 'rxjs'
 import { expect, it } from 'vitest'
 import { durableState } from '../../../../src/index.ts'
@@ -28,11 +28,29 @@ it.each(['full', 'size 1000'])(
 )
 
 it.each([
-  ['200 disk 1 room', ['200 disk 1 room']],
-  ['200 heal', ['500 disk 1 room']],
+  ['200 disk 1 room', ['200 disk 1 room', '500 heal']],
+  ['200 heal', ['200 heal']],
   ['200 disk 1 full', ['200 disk 1 full', '500 heal']],
-])('ends `disk size` once, and adds no heal, in a plan with `%s`', async (more, later) => {
+])('heals `disk size` once in a plan with `%s`', async (more, later) => {
   const trace = await traceOf(`100 disk 1 size 1000; ${more}`)
   const faults = trace.flatMap((one) => (one.type === 'fault' ? `${one.atMs} ${one.fault}` : []))
   expect(faults).toEqual(['100 disk 1 size 1000', ...later])
+})
+
+async function faultsIn(parts: string, more: Partial<Scenario>) {
+  const { trace } = await finish(planRun({ ...idle, ...more }, planOf(parts), { keepTrace: true }))
+  return trace.flatMap((one) => (one.type === 'fault' ? `${one.atMs} ${one.fault}` : []))
+}
+
+it('heals a partition that the checks have injected, and adds no heal without a fault', async () => {
+  const checks: Scenario['checks'] = (world) => world.partition([1], [2, 3])
+  expect(await faultsIn('peers 3; healed 500', { checks })).toEqual(['0 partition 1|2,3', '500 heal'])
+  expect(await faultsIn('peers 3; healed 500', {})).toEqual([])
+})
+
+it.each([
+  [1, []],
+  [2, ['500 partition 1,2|3,4,5']],
+])('with maxDown: %i, cuts off two nodes by %j', async (maxDown, expected) => {
+  expect(await faultsIn('peers 5; healed 500; cut-off 1,2', { maxDown })).toEqual(expected)
 })

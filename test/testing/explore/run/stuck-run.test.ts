@@ -24,6 +24,7 @@ it.each([false, true])('names a run once after 20 s, and lets it go on; async: %
   const scenario: Scenario = {
     ...ring(() => (realMs += seed === 2 ? 100 : 1)),
     async: isAsync,
+    strict: false,
     conditions: { delay: { kind: 'fixed', ms: 1 } },
     checks: (_, plan) => void (seed = plan.seed),
   }

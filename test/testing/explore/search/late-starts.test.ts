@@ -4,7 +4,7 @@ import { type Scenario, explore } from '../../../../src/testing.ts'
 import { idle } from '../idle-runs.ts'
 
 async function restartsWith(faults: Scenario['faults']) {
-  const { coverage } = await explore({ scenario: { ...idle, faults }, seeds: 20, progress() {} })
+  const { coverage } = await explore({ scenario: { ...idle, faults, strict: false }, seeds: 20, progress() {} })
   return coverage['restart']
 }
 

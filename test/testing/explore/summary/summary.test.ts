@@ -132,7 +132,7 @@ describe('a warning', () => {
   it('is not searched for in the rows of a fake that only a check reads', async () => {
     const get = vi.fn()
     const db = fake('db', { rows: [Object.defineProperty({}, 'total', { get, enumerable: true })] })
-    await simulateAsync({ peers: 1 }, (world) => world.always('one row', () => db.rows.length === 1))
+    await simulateAsync({ peers: 1 }, (world) => (world.always('one row', () => db.rows.length === 1), world.sleep(1)))
     expect(get).not.toHaveBeenCalled()
   })
 

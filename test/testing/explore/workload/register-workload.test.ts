@@ -68,3 +68,10 @@ it('judges random histories as the general checker does', { tags: 'slow' }, () =
   })
   expect(new Set(verdicts).size).toBe(2)
 })
+
+it('fails if no call is answered before the faults end', async () => {
+  const protocol: RegisterWorkloadOptions<Answer>['protocol'] = (_node, _local, calls) =>
+    calls.pipe(rx.scan((last: Answer, call) => ({ ...last, ...call }), { id: 0 }), rx.delay(600))
+  const { failure } = await search(local({ clients: [1], protocol }))
+  expect(failure?.violation.check).toBe('a call is answered before the faults end')
+})

@@ -33,7 +33,7 @@ describe('a call', () => {
   })
 
   it('has a new object in each run, and none outside', async () => {
-    const sizeAfterSet = (key: string) => run(async () => (await db.set(key, 1), db.size))
+    const sizeAfterSet = (key: string) => run(async (world) => (await db.set(key, 1), await world.sleep(1), db.size))
     expect([await sizeAfterSet('a'), await sizeAfterSet('b')]).toEqual([1, 1])
     expect(() => db.get('a')).toThrow('"db" exists only during a run')
   })

@@ -188,5 +188,5 @@ it('lets time pass within a call until the body awaits, and gives sleep to no ot
   await expect(run).rejects.toThrow(
     'run: cannot be called after an await: use await world.sleep(ms)',
   )
-  expect(simulate({ peers: 1 }, (world) => 'sleep' in world)).toBe(false)
+  expect(simulate({ peers: 1, strict: false }, (world) => 'sleep' in world)).toBe(false)
 })

@@ -66,7 +66,7 @@ function refusal(use: () => unknown): ClusterError | undefined {
 
 /** Returns what `read` returns within a simulation. */
 function inSimulation<T>(read: () => T): T {
-  return simulate({ peers: 1 }, () => read())
+  return simulate({ peers: 1, strict: { allow: ['no time passed'] } }, () => read())
 }
 
 describe('a simulation refuses on every run', () => {
@@ -240,7 +240,7 @@ describe('afterwards', () => {
       'an error of the body',
       () => {
         expect(() =>
-          simulate({ peers: 1 }, () => {
+          simulate({ peers: 1, strict: false }, () => {
             throw new Error('mine')
           }),
         ).toThrow('mine')
