@@ -196,7 +196,8 @@ function randomLimits(random: Random, onRestart: Limits['onRestart'], rejects: b
 export const deliveryScenario: Scenario = {
   // Only runs the clock: the nodes are those of `Processes`.
   peers: 1,
-  minPeers: 1,
+  // The checks run the commands, so no protocol takes them or has outputs.
+  strict: false,
   untilMs: FAULTS_MS + RECOVERY_MS + LAST_MS,
   recoveryMs: RECOVERY_MS + LAST_MS,
   faults: false,

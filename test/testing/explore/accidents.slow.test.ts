@@ -19,6 +19,7 @@ describe('a shrunk line fails for the bug, and passes after the fix', () => {
     expectFair((isFixed) => ({
       ...ASYNC,
       untilMs: 3_000,
+      strict: { allow: ['no output'] },
       commands: () => ['job', 'exit'].map((name, index) => ({ atMs: 100 + index, pid: 1, name })),
       protocol(_, { shared }, commands) {
         const work = () => sleep(200).then(() => shared.delete('job'))

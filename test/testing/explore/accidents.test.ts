@@ -100,6 +100,7 @@ describe('fakeFaults', () => {
     async: true,
     peers: 1,
     untilMs: 900,
+    strict: { allow: ['no checks'] },
     async protocol() {
       await db.ping()
       setInterval(() => Promise.allSettled([db.ping(), api.ping()]), 50)
@@ -112,9 +113,9 @@ describe('fakeFaults', () => {
   }
 
   it('are only those that the scenario and the fake allow', { tags: 'slow' }, async () => {
-    expect(await fatesOf({})).toEqual([])
+    expect(await fatesOf({ fakeFaults: false })).toEqual([])
     expect(await fatesOf({ fakeFaults: ['lose'] })).toEqual(['db.ping lost'])
-    expect(await fatesOf({ fakeFaults: true })).toEqual(['api.ping delayed', 'db.ping delayed', 'db.ping failed', 'db.ping lost'])
+    expect(await fatesOf({})).toEqual(['api.ping delayed', 'db.ping delayed', 'db.ping failed', 'db.ping lost'])
     const { coverage } = await search({ ...polling, fakeFaults: ['crash', 'pause'], faults: false })
     expect(coverage).toMatchObject({ restart: 0, 'db.ping called': 10 })
   })

@@ -93,7 +93,7 @@ describe('a strict search', () => {
     const db = fake('db', (async () => new Map()) as never) as Map<number, string>
     const { failure } = await search({ ...calling(() => db.get(1)!), async: true })
     expect(failure?.violation.detail).toMatch(/first error: .*not a promise/)
-    expect(await verdict(serving(() => db.get(1)))).toEqual([undefined, 'db cannot be created'])
+    expect(await verdict(serving(() => db.get(1)))).toEqual(['db cannot be created'])
   })
 
   it.each([true, false])('blames commands that ignore `random`, with async: %s', async (async) => {

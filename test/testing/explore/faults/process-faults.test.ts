@@ -41,8 +41,8 @@ describe('processFaults', () => {
     const scenario: Scenario = { ...SCENARIO, faults: { kinds: ['crash'], everyMs: 1e9, durationMs: 100 } }
     const downsMs = seeds(30).flatMap((seed) => {
       const { trace } = targetedRun(scenario, seed)
-      const startOf = (pid: number, sinceMs: number) => trace.find((one) => one.type === 'started' && one.pid === pid && one.atMs > sinceMs)!
-      return trace.flatMap((event) => (event.type === 'crashed' ? startOf(event.pid, event.atMs).atMs - event.atMs : []))
+      const startOf = (pid: number, index: number) => trace.slice(index).find((one) => one.type === 'started' && one.pid === pid)!
+      return trace.flatMap((event, index) => (event.type === 'crashed' ? startOf(event.pid, index).atMs - event.atMs : []))
     })
     expect(Math.max(...downsMs)).toBeCloseTo(400, 0)
   })

@@ -95,7 +95,7 @@ describe('shrinking', () => {
 
   it('reports the size so far', { tags: 'slow' }, async () => {
     const lines: string[] = []
-    await explore({ scenario: slowScenario(), shrink: { runs: 20 }, progress: (line) => lines.push(line) })
+    await explore({ scenario: slowScenario(), shrink: { runs: 20 }, progress: (line) => lines.push(line), throwOnFailure: false })
     expect(lines.filter((line) => line.includes('shrinking')).slice(1, 3)).toEqual([6, 11].map((runs) => `explore: shrinking, 6 events left after ${runs} runs`))
   })
 

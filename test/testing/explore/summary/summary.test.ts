@@ -167,6 +167,7 @@ describe('a failure', () => {
   ])('shows what happened instead of an answer: %s', { tags: 'slow' }, async (msg, shown) => {
     const { failure } = await search({
       ...BASE,
+      strict: { allow: ['not-encodable message'] },
       protocol: (node, _local, commands) => {
         const ask = () => rx.timer(0, 20).pipe(rx.tap(() => node.outbox.next({ pid: 2, msg: 'ask' })), rx.ignoreElements())
         return node.pid === 1 ? commands.pipe(recordCalls(ask)) : node.inbox.subscribe(() => node.outbox.next({ pid: 1, msg }))

@@ -22,6 +22,7 @@ const scenario: Scenario = {
   peers: 3,
   untilMs: 1_100,
   recoveryMs: 100,
+  processFaults: false,
   envelopeFaults: true,
   recoveryFaults: true,
   isRecovered: ({ type }) => type === 'output',
@@ -163,7 +164,7 @@ describe('a leader whose followers pull', () => {
       rx.interval(20).subscribe((op) => outbox.next({ pid: BROADCAST, msg: { type: 'add', op } }))
       return inbox
     }
-    for (const { plan } of runsOf({ ...pulling, untilMs: 300, protocol })) {
+    for (const { plan } of runsOf({ ...pulling, untilMs: 300, protocol, strict: { allow: ['self message'] } })) {
       expect(renderPlan(plan)).toContain('isolate')
       expect(renderPlan(plan)).not.toContain('own')
     }
