@@ -1,7 +1,7 @@
 /** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, `handlers`, `retained`, `retained-map` or `retained-instances`. */
 // @module-tag simulation
 import { expect, it } from 'vitest'
-import { explore } from '../../../src/testing.ts'
+import { type Scenario, explore } from '../../../src/testing.ts'
 import { flowScenario } from '../../scenarios/flow/flow-scenario.ts'
 import { handlersScenario } from '../../scenarios/flow/handlers-scenario.ts'
 import { retainedInstancesScenario } from '../../scenarios/flow/retained-instances.ts'
@@ -40,12 +40,18 @@ it('calls end, keep their limits and take turns with slow, failing and fatal han
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
 })
 
+/** Returns a scenario with the faults under which the seeds below have shown their bugs. */
+function withRandomFaultsOnly(scenario: Scenario): Scenario {
+  const { kinds, everyMs = 2_000, ...faults } = scenario.faults || {}
+  return { ...scenario, processFaults: false, faults: { ...faults, everyMs, kinds: kinds?.filter((kind) => kind !== 'power-off') } }
+}
+
 it.each([
   ['overloaded workers do 80% of their work where round trips take a fifth of a job', 632],
   ['two failing providers are ejected although streams last only a few round trips', 1887],
 ])('%s', async (_, firstSeed) => {
   const options = { seeds: 1, firstSeed, shrink: false, progress: false } as const
-  expect((await explore({ scenario: handlersScenario, throwOnFailure: false, ...options })).failure?.violation).toBeUndefined()
+  expect((await explore({ scenario: withRandomFaultsOnly(handlersScenario), throwOnFailure: false, ...options })).failure?.violation).toBeUndefined()
 })
 
 it.each([
@@ -65,6 +71,6 @@ it.each([
 })
 
 it.each([184, 456, 821, 1176])('they converge when a publisher is replaced while its messages are held, seed %i', async (firstSeed) => {
-  const found = await explore({ scenario: retainedScenario, seeds: 1, firstSeed, shrink: false, progress: false, throwOnFailure: false })
+  const found = await explore({ scenario: withRandomFaultsOnly(retainedScenario), seeds: 1, firstSeed, shrink: false, progress: false, throwOnFailure: false })
   expect(found.failure?.violation).toBeUndefined()
 })

@@ -162,7 +162,7 @@ describe('explore', () => {
   it('yields to other tasks between seeds', async () => {
     let ticks = 0
     const ticker = setInterval(() => ticks++, 0)
-    await explore({ scenario: { ...RELAY, checks: () => undefined }, seeds: 64, progress: false })
+    await explore({ scenario: { ...RELAY, checks: () => undefined, strict: false }, seeds: 64, progress: false })
     clearInterval(ticker)
     expect(ticks).toBeGreaterThan(2)
   })

@@ -72,7 +72,7 @@ export interface ChaosOptions {
    */
   readonly kinds?: readonly ChaosKind[] | undefined
   /**
-   * Mean time between the starts of two faults, in milliseconds. Default: 2,000, and in half of the
+   * Mean time between the starts of two faults, in milliseconds. Default: 2,000, and in some
    * seeds of `explore` at most a tenth of the run.
    */
   readonly everyMs?: number | undefined

@@ -14,6 +14,8 @@ const DENSE_SEED_OFFSET = 89 * 2 ** 40
 const STYLE_SHARE = 0.8
 /** The fraction of seeds whose random faults come at least ten times in a run. */
 const DENSE_SHARE = 0.5
+/** The same with `envelopeFaults`. It is low because random faults disrupt the timed ones. */
+const DENSE_SHARE_BESIDE_ENVELOPE_FAULTS = 0.1
 
 export function hasProcessFaults({ processFaults, faults }: Scenario): boolean {
   return processFaults ?? faults !== false
@@ -38,7 +40,8 @@ export function hasStyle(
 }
 
 /** Returns a seed's default of `faults.everyMs`. With the usual gap, a short run has hardly any fault. */
-export function everyMsOf({ untilMs }: Scenario, seed: number): number {
-  const isDense = seededRandom(seed + DENSE_SEED_OFFSET)() < DENSE_SHARE
+export function everyMsOf({ untilMs, envelopeFaults }: Scenario, seed: number): number {
+  const share = envelopeFaults ? DENSE_SHARE_BESIDE_ENVELOPE_FAULTS : DENSE_SHARE
+  const isDense = seededRandom(seed + DENSE_SEED_OFFSET)() < share
   return isDense ? Math.max(1, Math.min(DEFAULT_EVERY_MS, untilMs / 10)) : DEFAULT_EVERY_MS
 }

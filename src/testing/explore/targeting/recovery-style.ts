@@ -7,11 +7,10 @@ import type { Scenario } from '../scenario.ts'
 import { allowedKinds, crashKindOf } from './tactics.ts'
 
 const SEED_OFFSET = 67 * 2 ** 40
-/**
- * The fraction of seeds for all recovery styles together, or with `recoveryFaults: true` for each.
- * At least a quarter is left for the other styles.
- */
+/** With `recoveryFaults: true`, the fraction of seeds per style. A quarter is left for other styles. */
 const SHARE = 0.25
+/** The fraction of seeds per style by default, so that all three take a quarter. */
+const DEFAULT_SHARE = SHARE / 3
 
 /**
  * `stragglers`: messages are delayed across a crash and recovery. `comeback`: a former leader
@@ -35,7 +34,6 @@ export function recoveryStylesOf(scenario: Scenario): readonly RecoveryStyle[] {
 
 /** Returns the recovery style of a seed, if it has one. */
 export function recoveryStyleOf(scenario: Scenario, seed: number): RecoveryStyle | undefined {
-  const styles = recoveryStylesOf(scenario)
-  const share = scenario.recoveryFaults === true ? SHARE : SHARE / styles.length
-  return styles[Math.floor(seededRandom(seed + SEED_OFFSET)() / share)]
+  const share = scenario.recoveryFaults === true ? SHARE : DEFAULT_SHARE
+  return recoveryStylesOf(scenario)[Math.floor(seededRandom(seed + SEED_OFFSET)() / share)]
 }

@@ -28,7 +28,7 @@ describe('drift', () => {
   })
 
   it('is counted by the coverage, as are partitions and pauses', { tags: 'slow' }, async () => {
-    const { coverage } = await explore({ scenario, seeds: 40, progress: () => {} })
+    const { coverage } = await explore({ scenario: { ...scenario, strict: false }, seeds: 40, progress: () => {} })
     expect(coverage['skew']).toBeGreaterThan(20)
     expect(Math.min(coverage['partition']!, coverage['pause']!)).toBeGreaterThan(0)
     expect((await explore({ scenario: { ...idle, faults: false }, seeds: 2, progress: () => {}, throwOnFailure: false })).coverage).toMatchObject({ skew: 0, partition: 0, pause: 0 })

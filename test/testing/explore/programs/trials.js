@@ -9,7 +9,7 @@ const count = (node) =>
     }),
   )
 
-const trial = { peers: 3, protocol: count, untilMs: 2_000, faults: { everyMs: 500 } }
+const trial = { peers: 3, protocol: count, untilMs: 2_000, strict: { allow: ['no checks'] }, faults: { everyMs: 500 } }
 
 /** Has no checks, so it never fails. */
 export default trial
