@@ -23,7 +23,7 @@ export async function firstOfBug({ firstSeed = 1, seeds, skipped }, search) {
 }
 
 /** The options that choose a search's faults. The other fields describe the protocol and its workload. */
-const SEARCH_OPTIONS = ['strict', 'processFaults', 'fakeFaults', 'envelopeFaults', 'timingFaults', 'recoveryFaults']
+const SEARCH_OPTIONS = new Set(['strict', 'processFaults', 'fakeFaults', 'envelopeFaults', 'timingFaults', 'recoveryFaults'])
 
 /**
  * Returns a scenario with default options.
@@ -31,7 +31,7 @@ const SEARCH_OPTIONS = ['strict', 'processFaults', 'fakeFaults', 'envelopeFaults
  * @param {object} scenario
  */
 export function withDefaultOptions(scenario) {
-  return Object.fromEntries(Object.entries(scenario).filter(([key]) => !SEARCH_OPTIONS.includes(key)))
+  return Object.fromEntries(Object.entries(scenario).filter(([key]) => !SEARCH_OPTIONS.has(key)))
 }
 
 /**

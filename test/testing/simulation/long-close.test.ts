@@ -2,7 +2,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { simulate } from '../../../src/testing.ts'
 import { DeliveryCheck } from '../../../src/testing/simulation/checks/delivery-check.ts'
-import { allowWarnings } from '../../warnings.ts'
 
 it.each([
   [5_000, 1],

@@ -64,7 +64,7 @@ export class RunStats implements HandlerObserver {
   readonly #certain = new Set<string>()
   readonly #bugs = new WeakSet<Error>()
 
-  constructor(pids: readonly Pid[], seed: number, strict: SimulationOptions['strict']) {
+  constructor(pids: readonly Pid[], seed: number, strict?: SimulationOptions['strict']) {
     this.#pids = pids
     this.#strict = strict
     this.suspicions = new RunSuspicions(seed)

@@ -126,3 +126,16 @@ describe('processFaults', () => {
     expect(faultsOf({}, 5)).not.toEqual(faultsOf({ processFaults: false }, 5))
   })
 })
+
+it('the shrinker tries a crash with fewer losses, a plain resume, and fewer nodes', () => {
+  const plan = parsePlan('seed 1; peers 3; until 9; 1 crash 1 losing 2,3; 2 resume 3 inbox-first')
+  expect([...simplifyFaults(plan), ...fewerPeers(plan)].map((one) => renderPlan(one).split('until 9; ')[1])).toEqual([
+    '1 crash 1; 2 resume 3 inbox-first',
+    '1 crash 1 losing 3; 2 resume 3 inbox-first',
+    '1 crash 1 losing 2; 2 resume 3 inbox-first',
+    '1 crash 1 losing 2,3; 2 resume 3',
+    '1 crash 1 losing 2',
+    '1 crash 1 losing 2; 2 resume 2 inbox-first',
+    '2 resume 2 inbox-first',
+  ])
+})
