@@ -85,5 +85,5 @@ it('the same seed gives the same trace, and different seeds give different ones'
   expect(SEEDS.slice(0, 15).map(trace)).toEqual(first.slice(0, 15))
   expect(new Set(first).size).toBe(SEEDS.length)
   // Equal on Node 20, 22 and 24. A change of the protocol's timing changes it: `vitest -u`.
-  expect(digest(first.join('\n'))).toMatchInlineSnapshot(`"6e9d1946e6ce348a"`)
+  expect(digest(first.join('\n'))).toMatchInlineSnapshot(`"924d5cf00020bcde"`)
 })
