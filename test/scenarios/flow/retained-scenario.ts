@@ -145,6 +145,8 @@ export const retainedScenario: Scenario = {
   peers: [3, 4],
   untilMs: UNTIL_MS,
   recoveryMs: RECOVERY_MS,
+  // The checks read the views of the nodes.
+  strict: { allow: ['no output'] },
   faults: { kinds: [...DEFAULT_KINDS, 'skew'], everyMs: 2_500, durationMs: 3_500 },
   limits: { maxMessageBytes: 4_096, windowBytes: 8_192, bufBytes: 4_096, peerTimeoutMs: 9_000 },
   // A deploy, in half of the seeds.
