@@ -43,7 +43,9 @@ it('calls end, keep their limits and take turns with slow, failing and fatal han
 /** Returns a scenario with the faults under which the seeds below have shown their bugs. */
 function withRandomFaultsOnly(scenario: Scenario): Scenario {
   const { kinds, everyMs = 2_000, ...faults } = scenario.faults || {}
-  return { ...scenario, processFaults: false, faults: { ...faults, everyMs, kinds: kinds?.filter((kind) => kind !== 'power-off') } }
+  // A single seed may draw no command.
+  const strict = { allow: ['no commands', 'no output'] }
+  return { ...scenario, strict, processFaults: false, faults: { ...faults, everyMs, kinds: kinds?.filter((kind) => kind !== 'power-off') } }
 }
 
 it.each([

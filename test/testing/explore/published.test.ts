@@ -5,14 +5,14 @@ import { PUBLISHED_ERRORS } from '../../scenarios/published/published.ts'
 import { targetedRun } from './targeting/targeted-runs.ts'
 import { runPlan } from './run-plan.ts'
 
-/** Without power failures, which these protocols do not notice, because they have no disk. */
+/** Without power failures, which a protocol without a disk does not notice. */
 const DISKLESS = { faults: { kinds: DEFAULT_KINDS.filter((kind) => kind !== 'power-off'), everyMs: 2_000 } }
 
 it.each<[keyof typeof PUBLISHED_ERRORS, number, string, Partial<Scenario>?]>([
   ['BookKeeper loses a confirmed entry', 41, 'no lost entry'],
   ['CRAQ deletes a version too early', 64, 'fresh reads'],
   ['Chord loses its ring', 5, 'one ring'],
-  ['EPaxos keeps one ballot', 115, 'one value per instance', DISKLESS],
+  ['EPaxos keeps one ballot', 373, 'one value per instance'],
   ['Raft allows rival changes of members', 20, 'one entry per index', DISKLESS],
   ['Raft votes within a lease', 10_280, 'one lease at a time'],
   ['VR forgets a view change', 23, 'one order'],

@@ -96,7 +96,8 @@ describe('shrinking', () => {
   it('reports the size so far', { tags: 'slow' }, async () => {
     const lines: string[] = []
     await explore({ scenario: slowScenario(), shrink: { runs: 20 }, progress: (line) => lines.push(line), throwOnFailure: false })
-    expect(lines.filter((line) => line.includes('shrinking')).slice(1, 3)).toEqual([6, 11].map((runs) => `explore: shrinking, 6 events left after ${runs} runs`))
+    // A new plan runs twice: once to choose its targeted faults, and once to replay them.
+    expect(lines.filter((line) => line.includes('shrinking')).slice(1, 3)).toEqual([4, 7].map((runs) => `explore: shrinking, 6 events left after ${runs} runs`))
   })
 
   it.each([0, 30])('ends after %i seconds, with a failure', async (seconds) => {
