@@ -14,7 +14,7 @@ const joined = (...files: string[]) => files.join('\n').replaceAll(/^import .* f
 
 /** Each without its bug. */
 const SOURCES = {
-  counter: `${blocksOf('exploring')[0]!.split('const { failure')[0]!.replace('rx.retry(3),', '')}\nexport default counter`,
+  counter: `${blocksOf('exploring')[0]!.split('const shrink')[0]!.replace('rx.retry(3),', '')}\nexport default counter`,
   payments: joined(...blocksOf('simulate-async-code').slice(1, 3), 'export default scenario').replace('charge(order)', 'charge(order, order)'),
   raft: joined(read('examples/raft.ts'), read('examples/raft-scenario.ts'), 'export default raftScenario(raft)'),
 }
@@ -27,7 +27,7 @@ async function search(name: Name, find = '', replacement = '', changes: Partial<
   mkdirSync(folder, { recursive: true })
   writeFileSync(`${folder}/${name}.js`, transformSync('a.ts', SOURCES[name].replace(find, replacement)).code)
   const { default: scenario } = await import(/* @vite-ignore */ pathToFileURL(`${folder}/${name}.js`).href)
-  return explore({ scenario: { ...scenario, ...changes }, seeds, shrink: false, progress: () => {} })
+  return explore({ scenario: { ...scenario, ...changes }, seeds, shrink: false, progress: () => {}, throwOnFailure: false })
 }
 
 it.each(Object.keys(SOURCES) as Name[])('the healthy %s has no warning and no hint', async (name) => {

@@ -24,7 +24,7 @@ it('Figure 8 is the same story under every seed, and fails without the commit ru
         protocol(node, disk, commands).pipe(rx.map((one) => ('leader' in one ? `leads term ${one.term}` : one.entry.command))),
     })
     const story = (seed: number) => read('marbles/cluster/figure-8.txt').replace('cluster 3', `cluster 3 seed=${seed}`)
-    return [1, 2, 3, 4, 5, 6].map((seed) => runMarbleTests(story(seed), 'figure-8.txt', [cluster])[0]!.difference)
+    return [1, 2, 3, 4, 5, 6].map((seed) => runMarbleTests(story(seed), 'figure-8.txt', [cluster], { throwOnFailure: false })[0]!.difference)
   }
   expect(await differences()).toEqual(Array(6).fill(undefined))
   expect(await differences('an entry of an earlier term is committed by counting')).toEqual(
@@ -33,7 +33,7 @@ it('Figure 8 is the same story under every seed, and fails without the commit ru
 })
 
 it('the example passes a short search, in which calls are answered', async () => {
-  const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 15, progress: false })
+  const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 15, progress: false, throwOnFailure: false })
   expect([failure?.toString(), coverage['a call is answered']]).toEqual([undefined, 15])
 })
 
@@ -112,7 +112,7 @@ it('the tutorial quotes the example, and finds Figure 8', () => {
 })
 
 it("the tutorial's search of 200 seeds tries both partitions and pauses", async () => {
-  const { failure, report } = await explore({ scenario: raftScenario, seeds: 200, progress() {} })
+  const { failure, report } = await explore({ scenario: raftScenario, seeds: 200, progress() {}, throwOnFailure: false })
   expect(failure).toBeUndefined()
   expect(report.text).not.toContain('not tried')
 })

@@ -1,14 +1,19 @@
 /**
- * Builds the failure that `explore` returns: the shrunk plan, its diagram, and the call that
+ * Builds the failure that `explore` reports: the shrunk plan, its diagram, and the call that
  * replays it.
  */
-import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
+import { escapeText } from '../../common/base/escape-text.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
 import { type Runs, finishNow } from './shared/runs.ts'
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
-import { SimulationError, violationText } from '../simulation/checks/simulation-error.ts'
+import {
+  SimulationError,
+  adviceOf,
+  violationText,
+  withMessage,
+} from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
 import { EVERY_CALL_ANSWERED } from '../log-checks/answers-every-call.ts'
 import { commandsAdvice } from './search/check-repeatable.ts'
@@ -17,7 +22,7 @@ import { NodeStates } from './run/node-states.ts'
 import { renderPage } from './report/render-page.ts'
 import type { WaitingTime } from './report/shorten.ts'
 import { storyOf } from './report/story.ts'
-import { generatePlan, hasTargetedFaults } from './run/generate-plan.ts'
+import { generatePlan } from './run/generate-plan.ts'
 import { type Plan, renderPlan } from './shared/plan.ts'
 import { type PlanOutcome, type PlanRun, planRun } from './run/run-plan.ts'
 import {
@@ -94,7 +99,10 @@ export function* failureAt(
   options: ShrinkOptions | false = {},
   progress?: ShrinkProgress,
 ): Runs<ExploreFailure> {
-  const generated = yield* completePlan(scenario, generatePlan(scenario, seed))
+  // Complete the plan with its targeted faults, which are chosen only while it runs.
+  const { plan: generated } = yield* planRun(scenario, generatePlan(scenario, seed), {
+    targetedFaults: [],
+  })
   const firstRun = yield* planRun(scenario, generated, { keepTrace: true })
   if (firstRun.violation === undefined) {
     throw new ClusterError(
@@ -127,14 +135,9 @@ export function* failureAt(
     (plan.delay === undefined ? '' : `; every path has a delay of ${renderDelay(plan.delay)}`) +
     (shrunk.isOutOfTime ? '; shrinking ran out of time' : '') +
     (shrunk.error === undefined ? '' : `; shrinking stopped at ${shrunk.error}`)
-  const { mistake } = firstRun
   const text = [
     violationText(violation),
-    ...(mistake
-      ? [
-          `${escapeText(mistake.remedy)}. To accept it, set strict: { allow: [${jsonLine(mistake.name)}] }.`,
-        ]
-      : []),
+    ...(run.warning === undefined ? [] : [adviceOf(run.warning)]),
     escapeText(summary),
     ...(shrunk.spentBudget === undefined ? [] : [budgetAdvice(shrunk.spentBudget)]),
     '',
@@ -206,13 +209,6 @@ function* pageOf(
  */
 function withDelay(plan: Plan, { conditions }: Scenario): Plan {
   return { ...plan, delay: plan.delay ?? conditions?.delay }
-}
-
-/** Returns the plan including its targeted faults, which are chosen only while the plan runs. */
-function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
-  return hasTargetedFaults(scenario)
-    ? (yield* planRun(scenario, plan, { targetedFaults: [] })).plan
-    : plan
 }
 
 /**
@@ -310,12 +306,16 @@ export function withDrawings(
   return error
 }
 
-/** Returns the error that `explore` throws for a failure. Its message is the failure's text. */
-export function errorOf(failure: ExploreFailure): SimulationError {
+/** Returns the error that `explore` throws. Its message has the failure's text and the report. */
+export function errorOf(failure: ExploreFailure, report: string): SimulationError {
+  const text = `${failure}`
+  const parts = [
+    text,
+    ...(text.includes(report) ? [] : [report]),
+    'To get the failure as a result, pass throwOnFailure: false.',
+  ]
   const error = new SimulationError(failure.violation, failure.seed)
-  error.stack = `${error.stack}`.replace(error.message, () => `${failure}`)
-  error.message = `${failure}`
-  return withDrawings(error, failure)
+  return withDrawings(withMessage(error, parts.join('\n\n')), failure)
 }
 
 function formatReplayCall(plan: Plan, { async }: Scenario): string {

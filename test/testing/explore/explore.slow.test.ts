@@ -76,6 +76,7 @@ describe('explore', () => {
       seeds: 20,
       shrink: FEW_RUNS,
       progress: false,
+      throwOnFailure: false,
     })
     expect(seeds).toBe(failure?.seed)
     expect(failure?.shrunk).toEqual({ events: 2, faults: 0, commands: 1, sends: 1, timers: 0 })
@@ -113,7 +114,7 @@ describe('explore', () => {
       expectOutput(world)
     }
     const scenario = { ...RELAY, faults: false, checks } as const
-    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false })
+    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false, throwOnFailure: false })
     expect(failure?.violation.check).toBe('3 is never output')
     expect(failure?.plan.commands.map(({ args }) => args)).toEqual([{ value: 3 }])
     const nothing = runPlan(scenario, { ...generatePlan(scenario, 1), commands: [] })
@@ -123,8 +124,8 @@ describe('explore', () => {
   it('keeps no event and no node that can be removed', async () => {
     const conditions = { delay: { kind: 'fixed', ms: 1 } } as const
     const planted = plantedScenario('register', 'a commit by a majority of the reachable nodes')
-    const scenario = { ...planted, conditions }
-    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false })
+    const scenario = { ...planted, conditions, minPeers: 2 }
+    const { failure } = await explore({ scenario, shrink: FEW_RUNS, progress: false, throwOnFailure: false })
     const { plan, violation } = failure ?? {}
     if (plan === undefined) throw new Error('the planted bug was not found')
     const items = planEventsOf(plan)
@@ -161,7 +162,7 @@ describe('explore', () => {
   it('yields to other tasks between seeds', async () => {
     let ticks = 0
     const ticker = setInterval(() => ticks++, 0)
-    await explore({ scenario: { ...RELAY, checks: () => undefined }, seeds: 64, progress: false })
+    await explore({ scenario: { ...RELAY, checks: () => undefined, strict: false }, seeds: 64, progress: false })
     clearInterval(ticker)
     expect(ticks).toBeGreaterThan(2)
   })

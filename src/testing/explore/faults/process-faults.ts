@@ -9,6 +9,7 @@ import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
 import { DEFAULT_KINDS } from './chaos-options.ts'
 import { randomSplit } from './chaos.ts'
+import { hasProcessFaults } from './default-faults.ts'
 import { targetsOf } from './lasting-faults.ts'
 
 const TACTICS_SEED_OFFSET = 53 * 2 ** 40
@@ -64,8 +65,8 @@ export function longestFaultMsOf({ faults }: Scenario): number {
  * their timers fire.
  */
 export function withProcessFaults(scenario: Scenario, plan: Plan): Plan {
-  const { processFaults, faults: options = {} } = scenario
-  if (!processFaults || options === false) return plan
+  const { faults: options = {} } = scenario
+  if (!hasProcessFaults(scenario) || options === false) return plan
   const { hasLateLinks, isInboxFirst } = processTacticsOf(scenario, plan.seed)
   const faults = plan.faults.map(({ atMs, fault }) => ({
     atMs,

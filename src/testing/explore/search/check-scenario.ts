@@ -17,7 +17,7 @@ import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { CALL_ACTIONS, checkFault, unknownNode } from '../../simulation/faults/check-fault.ts'
-import { checkLimitsAndConditions } from '../../simulation/check-options.ts'
+import { STRICT, checkLimitsAndConditions } from '../../simulation/check-options.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
 
 /** Upper limit of the time options. Longer runs take hours of real time. */
@@ -38,15 +38,6 @@ const PEERS: Rule = {
 const PIDS: Rule = {
   expected: 'a list of pids',
   accepts: (value) => Array.isArray(value) && value.every(COUNT.accepts),
-}
-const STRICT: Rule = {
-  expected: "true, false, or the names of accepted warnings, as in { allow: ['no output'] }",
-  accepts: (value) =>
-    typeof value === 'boolean' ||
-    (isRecord(value) &&
-      Object.keys(value).length === 1 &&
-      Array.isArray(value['allow']) &&
-      value['allow'].every((name) => typeof name === 'string')),
 }
 const FAULTS: Rule = {
   expected: 'fault options, or false',
@@ -99,12 +90,6 @@ export function checkScenario(call: string, scenario: Scenario): void {
   checkLimitsAndConditions(name, scenario)
   if (scenario.fakeFaults && scenario.async !== true)
     throw invalidArgument(name, ['fakeFaults: fakes need async: true'])
-  if (
-    scenario.isRecovered !== undefined &&
-    scenario.maxDown === undefined &&
-    !scenario.recoveryFaults
-  )
-    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown or recoveryFaults'])
   if (scenario.timingFaults && !scenario.envelopeFaults)
     throw invalidArgument(name, ['timingFaults: it has no effect without envelopeFaults'])
   if (scenario.recoveryFaults && !scenario.envelopeFaults)
@@ -119,10 +104,13 @@ export function checkScenario(call: string, scenario: Scenario): void {
   if (unknown !== undefined)
     throw invalidArgument(name, [`spared: there is no node ${unknown}, the last is ${lastPid}`])
   if (faults) checkFaultOptions(`${name}.faults`, faults)
-  if (scenario.recoveryFaults && recoveryStylesOf(scenario).length === 0)
+  if (recoveryStylesOf(scenario).length > 0) return
+  if (scenario.recoveryFaults)
     throw invalidArgument(name, [
       "recoveryFaults: it has no effect unless the scenario allows crashes and 'delay', or 'timeout' and 'drop'",
     ])
+  if (scenario.isRecovered !== undefined && scenario.maxDown === undefined)
+    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown or recoveryFaults'])
 }
 
 /**

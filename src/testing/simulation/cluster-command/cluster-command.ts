@@ -11,6 +11,7 @@ import type { OutgoingEnvelope } from '../../../common/model/envelope.ts'
 import { SimWorld } from '../sim-world.ts'
 import type { MarbleRunner } from '../../marbles/command.ts'
 import { inVirtualTime } from '../time/in-virtual-time.ts'
+import { withHandlerObserver } from '../../../common/ports/handler-observer.ts'
 import { checkFault } from '../faults/check-fault.ts'
 import { parseNodeAction } from './node-actions.ts'
 import { withCurrentWords } from './stored-words.ts'
@@ -72,6 +73,8 @@ function runClusterTest(
     connected,
     limits: { startMsgId: 1, ...limits },
     frameMs: tickMs,
+    // A drawing may be meant to show that a crashed node loses its commands.
+    strict: { allow: pids.map((pid) => `node ${pid} took no command`) },
     // Always pass `commands`, regardless of how many parameters the protocol declares.
     protocol: protocol ? (node, local, commands) => protocol(node, local, commands) : listen,
   })
@@ -82,7 +85,7 @@ function runClusterTest(
   }
   const frames = Math.max(...test.given.lanes.map(({ drawing }) => drawing.frames), 1)
   let fromMs = 0
-  inVirtualTime(world.time, () => {
+  const run = (): void => {
     world.network.tap = (...sent) => recorder.frameSent(world.nowMs, ...sent)
     const subscription = world.trace.subscribe((event) => recorder.record(event))
     world.start(() => {
@@ -98,7 +101,15 @@ function runClusterTest(
     subscription.unsubscribe()
     world.network.tap = undefined
     world.end()
-  })
+  }
+  try {
+    withHandlerObserver(world.runStats, () => inVirtualTime(world.time, run))
+  } catch (error) {
+    if (world.warning === undefined) throw error
+    // Leave out the advice on `strict`, which a marble test cannot set.
+    const { name, problem, remedy } = world.warning
+    throw marbleProblem(`${name}: ${problem}. ${remedy}`)
+  }
   world.warn(`in the marble test "${escapeText(test.title)}", `)
   return recorder.toPart(test, fromMs, frames)
 }

@@ -41,8 +41,8 @@ describe('processFaults', () => {
     const scenario: Scenario = { ...SCENARIO, faults: { kinds: ['crash'], everyMs: 1e9, durationMs: 100 } }
     const downsMs = seeds(30).flatMap((seed) => {
       const { trace } = targetedRun(scenario, seed)
-      const startOf = (pid: number, sinceMs: number) => trace.find((one) => one.type === 'started' && one.pid === pid && one.atMs > sinceMs)!
-      return trace.flatMap((event) => (event.type === 'crashed' ? startOf(event.pid, event.atMs).atMs - event.atMs : []))
+      const startOf = (pid: number, index: number) => trace.slice(index).find((one) => one.type === 'started' && one.pid === pid)!
+      return trace.flatMap((event, index) => (event.type === 'crashed' ? startOf(event.pid, index).atMs - event.atMs : []))
     })
     expect(Math.max(...downsMs)).toBeCloseTo(400, 0)
   })
@@ -120,15 +120,10 @@ describe('processFaults', () => {
     await expect(explore({ scenario })).rejects.toThrow(/processFaults: expected/)
   })
 
-  it.each([
-    [{ processFaults: undefined }, 1],
-    [{ processFaults: true }, 0],
-    [{ processFaults: undefined, envelopeFaults: ['delay'] }, 0],
-  ] as const)('with %j, %i lines of the summary name it, and a strict search passes', async (more, count) => {
-    const { report, failure } = await explore({ scenario: { ...SCENARIO, ...more, strict: true }, seeds: 2, progress: () => {} })
-    expect(report.text.split('\n').filter((line) => line.includes('processFaults'))).toHaveLength(count)
-    expect(JSON.stringify([report.warnings, report.hints])).not.toContain('processFaults')
-    expect(failure).toBeUndefined()
+  it('is the default', () => {
+    expect(SCENARIO.processFaults).toBeUndefined()
+    expect(faultsOf({}, 5)).toEqual(faultsOf({ processFaults: true }, 5))
+    expect(faultsOf({}, 5)).not.toEqual(faultsOf({ processFaults: false }, 5))
   })
 })
 

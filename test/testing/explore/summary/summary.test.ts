@@ -11,7 +11,7 @@ import { takeUnexpectedWarnings as takeWarnings } from '../../../warnings.ts'
 const Pay = defineRequest({ name: 'pay', request: z.number(), reply: z.string() })
 const Ticks = defineStream({ name: 'ticks', request: z.null(), value: z.number() })
 const ignoreErrors = () => rx.catchError(() => rx.EMPTY)
-const search = (scenario: Scenario, seeds = 2) => explore({ scenario, seeds, shrink: { runs: 20, small: 3, seeds: 1 }, progress: false })
+const search = (scenario: Scenario, seeds = 2) => explore({ scenario, seeds, shrink: { runs: 20, small: 3, seeds: 1 }, progress: false, throwOnFailure: false })
 const BASE: Scenario = {
   peers: 2,
   untilMs: 900,
@@ -28,7 +28,7 @@ const paying = (pay: (order: number) => string | Promise<string>): Scenario => (
     return commands.pipe(rx.mergeMap(({ args }) => request(node, 2, Pay, args as number).pipe(rx.map(({ msg }) => msg), ignoreErrors())))
   },
 })
-const typo = paying((order) => (order === 3 ? (order as unknown as string).trim() : 'paid'))
+const typo: Scenario = { ...paying((order) => (order === 3 ? (order as unknown as string).trim() : 'paid')), strict: false }
 
 describe('the report', () => {
   it('counts commands, outputs and calls, and warns once without changing the verdict', async () => {
@@ -104,9 +104,9 @@ describe('strict', () => {
         world.run(1)
       })
     await expect(check(true, counted)).rejects.toThrow('three: 2 outputs')
-    await check(true, (trace) => trace.pipe(rx.first(({ type }) => type === 'crashed'), rx.map(String)))
+    await expect(check(true, (trace) => trace.pipe(rx.first(({ type }) => type === 'crashed'), rx.map(String)))).rejects.toThrow('three ended in EmptyError')
     await check(false, counted)
-    expect(takeWarnings()).toEqual([expect.stringContaining('three ended in EmptyError'), expect.stringContaining('three at completion')])
+    expect(takeWarnings()).toEqual([])
   })
 
   it('does not shrink a wrong count to a plan that fails the fixed protocol too', async () => {
@@ -132,7 +132,7 @@ describe('a warning', () => {
   it('is not searched for in the rows of a fake that only a check reads', async () => {
     const get = vi.fn()
     const db = fake('db', { rows: [Object.defineProperty({}, 'total', { get, enumerable: true })] })
-    await simulateAsync({ peers: 1 }, (world) => world.always('one row', () => db.rows.length === 1))
+    await simulateAsync({ peers: 1 }, (world) => (world.always('one row', () => db.rows.length === 1), world.sleep(1)))
     expect(get).not.toHaveBeenCalled()
   })
 
@@ -167,6 +167,7 @@ describe('a failure', () => {
   ])('shows what happened instead of an answer: %s', { tags: 'slow' }, async (msg, shown) => {
     const { failure } = await search({
       ...BASE,
+      strict: { allow: ['not-encodable message'] },
       protocol: (node, _local, commands) => {
         const ask = () => rx.timer(0, 20).pipe(rx.tap(() => node.outbox.next({ pid: 2, msg: 'ask' })), rx.ignoreElements())
         return node.pid === 1 ? commands.pipe(recordCalls(ask)) : node.inbox.subscribe(() => node.outbox.next({ pid: 1, msg }))
