@@ -112,7 +112,7 @@ it('the tutorial quotes the example, and finds Figure 8', () => {
 })
 
 it("the tutorial's search of 200 seeds tries both partitions and pauses", async () => {
-  const { failure, report } = await explore({ scenario: raftScenario, seeds: 200, progress() {}, throwOnFailure: false })
+  const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 200, progress() {}, throwOnFailure: false })
   expect(failure).toBeUndefined()
-  expect(report.text).not.toContain('not tried')
+  for (const kind of ['partition', 'pause']) expect(coverage[kind], kind).toBeGreaterThanOrEqual(10)
 })

@@ -126,7 +126,7 @@ export function compareMarbleTest(
  * @param options `throwOnFailure: false` returns the differences instead of throwing them
  * @returns a comparison for each test; a passing one has no `difference`
  * @throws MarbleTestError if a test cannot be parsed or run; ClusterError `CHECK_FAILED` if any
- *   differs
+ *   differs, or the file has none
  */
 export function runMarbleTests(
   text: string,
@@ -140,6 +140,7 @@ export function runMarbleTests(
   const failures = results.flatMap(({ located: { test, range }, difference }) =>
     difference ? `${path}:${range.firstLine}: ${escapeText(test.title)}\n${difference}` : [],
   )
+  if (results.length === 0) failures.push(`${path} has no marble tests`)
   if (options.throwOnFailure === false || failures.length === 0) return results
   const wayOut = 'To get the differences as a result, pass { throwOnFailure: false }.'
   throw new ClusterError('CHECK_FAILED', [...failures, wayOut].join('\n\n'))

@@ -84,19 +84,27 @@ export class Inputs {
   command(pid: Pid, command: unknown): void {
     const { runStats, cluster } = this.#host
     const process = cluster.instances.get(pid)?.process
-    // Report this only if the node never receives any command. A fault may be meant to lose some
-    // commands, but hardly all.
+    const { suspicions } = runStats
+    // Report this only if the node never receives any command. It is a hint if the node was away,
+    // because the test may mean to show that a fault loses commands.
     const name = `node ${pid} took no command`
     const remedy = 'Send one while its process is running, and after its protocol has subscribed'
-    const problem = 'it was down, paused or not subscribed'
-    runStats.suspicions.raise(name, () => ({ name, problem, remedy }))
+    const awayKey = `node ${pid} was away`
+    suspicions.raise(awayKey, () => ({
+      name,
+      problem: 'it was down or paused',
+      remedy,
+      isHint: true,
+    }))
     process?.receive(() => {
+      suspicions.clear(awayKey)
       if (!process.commands.observed) {
-        const advice = 'Send it later, or subscribe earlier'
-        runStats.hint(`node ${pid} lost a command`, 'no protocol was subscribed to it', advice)
+        const problem = 'no protocol was subscribed to it'
+        suspicions.raise(name, () => ({ name, problem, remedy }))
+        runStats.hint(`node ${pid} lost a command`, problem, 'Send it later, or subscribe earlier')
         return
       }
-      runStats.suspicions.clear(name)
+      suspicions.clear(name)
       process.commands.next(command)
     })
   }

@@ -197,7 +197,7 @@ export const deliveryScenario: Scenario = {
   // Only runs the clock: the nodes are those of `Processes`.
   peers: 1,
   // The checks run the commands, so no protocol takes them or has outputs.
-  strict: false,
+  strict: { allow: [...Object.keys(ACTIONS).map((name) => `command ${name} never taken`), 'no output'] },
   untilMs: FAULTS_MS + RECOVERY_MS + LAST_MS,
   recoveryMs: RECOVERY_MS + LAST_MS,
   faults: false,

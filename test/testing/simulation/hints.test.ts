@@ -43,6 +43,8 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
     ['through withSelf(node)', { peers: 1, protocol: selfish }, wait],
     ['no envelope arrived', { connected: false }, (world) => (world.sends(1, 'a'), world.run(2))],
     ['node 1 lost a command', once, (world) => (world.commands(1, '-a-b'), wait(world))],
+    ['node 1 took no command', { ...deaf, network: '(crash 1)' }, (world) => (world.commands(1, '-a'), wait(world))],
+    ['quiet saw no event', {}, (world) => (wait(world), world.check('quiet', () => rx.NEVER), wait(world))],
     ['no time passed', {}, (world) => expect(world.node(1).pid).toBe(1)],
     [
       "expectOutput(2) has values after its marbles: 'a' came in frame 21",
@@ -75,11 +77,6 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
         world.expectLinks(1).toBe('100ms ')
         world.at(50, () => world.expectInbox(1).toBe('1s '))
       },
-    ],
-    [
-      'node 1 took no command',
-      { ...deaf, network: '(crash 1)' },
-      (world) => (world.commands(1, '-a'), wait(world)),
     ],
   ]
 

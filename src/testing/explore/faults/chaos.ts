@@ -151,6 +151,7 @@ function faultPair(
         { delay: normal.delay },
       )
     case 'partition':
+      if (pids.length < 2) return [[], []]
       return [[{ type: 'partition', groups: randomSplit(random, pids) }], [{ type: 'heal' }]]
     case 'cut':
     case 'one-way': {

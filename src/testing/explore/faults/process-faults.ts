@@ -60,6 +60,11 @@ export function longestFaultMsOf({ faults }: Scenario): number {
   return 4 * ((faults || {}).durationMs ?? Infinity)
 }
 
+/** Returns whether a cut or a partition may last until the heal, which `durationMs` rules out. */
+export function mayLast(scenario: Scenario): boolean {
+  return longestFaultMsOf(scenario) === Infinity
+}
+
 /**
  * In some seeds, adds links that come up late, or makes resumed processes read their inbox before
  * their timers fire.

@@ -2,7 +2,12 @@
  * Finds coverage gaps: things that a scenario seems meant to test, but that happened in no seed.
  */
 import { isMethodOf } from '../../simulation/faults/call-faults.ts'
-import type { Counts, Finding, Subject } from '../../simulation/run-stats/counts.ts'
+import {
+  ANSWERED_IN_TIME,
+  type Counts,
+  type Finding,
+  type Subject,
+} from '../../simulation/run-stats/counts.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedCounts } from '../search/coverage.ts'
 
@@ -159,13 +164,19 @@ function* missingWork(
     if (!heard)
       yield warning(`${name} never heard`, `no listener got any of ${published} messages`, remedy)
   }
+  if (checks.get(ANSWERED_IN_TIME) === 0)
+    yield warning(
+      ANSWERED_IN_TIME,
+      'that happened in no seed, so the protocol was hardly tested under faults',
+      'Leave more of untilMs before recoveryMs',
+    )
   // Checks may read the calls of fakes instead of outputs. A `sometimes` that has held shows that
   // they see what they need.
   if (!counts.has('output') && !counts.has('method'))
     yield {
       name: 'no output',
       problem: 'no protocol emitted a value in any seed',
-      remedy: 'Emit each success, or pass it to local.output',
+      remedy: 'Emit each success, or pass it to local.output, unless the checks read other events',
       isHint: [...checks.values()].some((seeds) => seeds > 0),
     }
 }

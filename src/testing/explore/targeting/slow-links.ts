@@ -9,7 +9,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { Fault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
-import { longestFaultMsOf, processTacticsOf } from '../faults/process-faults.ts'
+import { longestFaultMsOf, mayLast, processTacticsOf } from '../faults/process-faults.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
 import { oneOfFrom, shuffled } from '../shared/random-choice.ts'
@@ -75,7 +75,7 @@ export function targetLinks(
     targeted.inject([begin], 0)
     targeted.inject([end], longestMs * 10 ** -random())
   }
-  const canBridge = mayBridge && allowed.has('cut') && world.pids.length > 2
+  const canBridge = mayBridge && mayLast(scenario) && allowed.has('cut') && world.pids.length > 2
   const sides =
     hasBridge && canBridge ? cutRivals(plan, shuffled(random, world.pids), targeted) : []
   const seen = new SeenMessages()

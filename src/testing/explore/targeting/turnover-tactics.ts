@@ -1,5 +1,6 @@
 /** The turnover fault styles, which force repeated leader changes. */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
+import { mayLast } from '../faults/process-faults.ts'
 import type { Scenario } from '../scenario.ts'
 import { allowedKinds } from './tactics.ts'
 import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
@@ -115,7 +116,8 @@ export function turnoverOf(
   const random = seededRandom(seed + SEED_OFFSET)
   const style = styleAt(random())
   const allowed = allowedKinds(scenario)
-  if (style === undefined || !(allowed.has('drop') || allowed.has('partition'))) return undefined
+  const canIsolate = allowed.has('drop') || (allowed.has('partition') && mayLast(scenario))
+  if (style === undefined || !canIsolate) return undefined
   const oneOf = oneOfFrom(random)
   const tactics: TurnoverTactics = {
     needsLeader: true,

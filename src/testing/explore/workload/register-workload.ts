@@ -24,6 +24,7 @@ import {
 import type { Pid } from '../../../common/model/pid.ts'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import { ANSWERED_IN_TIME } from '../../simulation/run-stats/counts.ts'
 import { answersEveryCall } from '../../log-checks/answers-every-call.ts'
 import { type AppliedEntry, oneEntryPerIndex } from '../../log-checks/one-entry-per-index.ts'
 import { type CallRecord, recordCalls } from '../../log-checks/record-calls.ts'
@@ -72,7 +73,6 @@ export interface RegisterWorkloadOptions<Output = unknown> {
 }
 
 const NAME = 'registerWorkload'
-const ANSWERED_IN_TIME = 'a call is answered before the faults end'
 /** Default of `retryMs` with `appliedOf`: about one election timeout in the Raft paper. */
 const RETRY_MS = 300
 /**

@@ -59,7 +59,8 @@ export class TraceChecks {
    * deferred.
    */
   readonly #latecomers: Subscriber<unknown>[] = []
-  readonly #names = new Set<string>()
+  /** When each check was added, by its name. */
+  readonly #addedMs = new Map<string, number>()
 
   constructor(host: Host) {
     this.#host = host
@@ -99,7 +100,7 @@ export class TraceChecks {
     isAdded = true
     let stagesLeft = STAGES_MIN
     wholeTrace.subscribe(() => stagesLeft++)
-    this.#names.add(name)
+    this.#addedMs.set(name, nowMs)
     // Unless the check was added at time 0, only a later event counts as seen. A check added at the
     // very end of a run may still see events of that same instant.
     wholeTrace
@@ -130,11 +131,13 @@ export class TraceChecks {
    * nodes are closed.
    */
   noteUnused(): void {
-    for (const check of this.#names) {
+    for (const [check, addedMs] of this.#addedMs) {
       const name = `${check} saw no event`
       const problem = 'nothing happened after the check was added'
       const remedy = 'Add it before time passes, and before the first await'
-      this.#host.runStats.suspicions.raise(name, () => ({ name, problem, remedy }))
+      // If time has passed since, the check may be a test of silence.
+      const isHint = this.#host.nowMs > addedMs
+      this.#host.runStats.suspicions.raise(name, () => ({ name, problem, remedy, isHint }))
     }
   }
 

@@ -73,8 +73,6 @@ function runClusterTest(
     connected,
     limits: { startMsgId: 1, ...limits },
     frameMs: tickMs,
-    // A drawing may be meant to show that a crashed node loses its commands.
-    strict: { allow: pids.map((pid) => `node ${pid} took no command`) },
     // Always pass `commands`, regardless of how many parameters the protocol declares.
     protocol: protocol ? (node, local, commands) => protocol(node, local, commands) : listen,
   })

@@ -15,6 +15,12 @@ export interface Finding extends ExploreWarning {
   readonly isHint?: boolean
 }
 
+/**
+ * The `sometimes` of `registerWorkload`. The test has not asked for it, so a search reports it as a
+ * finding, which can be allowed.
+ */
+export const ANSWERED_IN_TIME = 'a call is answered before the faults end'
+
 /** Returns how to accept a warning, as a sentence. */
 export function wayOutOf({ name }: ExploreWarning): string {
   return `To accept it, set strict: { allow: [${jsonLine(name)}] }.`

@@ -57,8 +57,9 @@ export class RunHints {
     this.#isOver = true
     const { sent, isSettled } = this.envelopes
     const remedy = 'Let the run last longer, with world.run or world.sleep'
-    // A test may only call a node and assert on the result, for which no time must pass.
-    const report = this.hasUsedNode && !this.hasCheck && sent === 0 ? 'hint' : 'untested'
+    // A test may only call a node or a fake and assert on the result, for which no time must pass.
+    const hasCalled = this.hasUsedNode || this.#runStats.counts.has('method')
+    const report = hasCalled && !this.hasCheck && sent === 0 ? 'hint' : 'untested'
     if (lastedMs === 0)
       this.#runStats[report]('no time passed', 'the test ended as it began', remedy)
     else if (sent > 0 && !isSettled && !this.hasFault)

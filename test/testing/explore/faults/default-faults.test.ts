@@ -3,6 +3,7 @@ import * as rx from 'rxjs'
 import { expect, it } from 'vitest'
 import { BROADCAST } from '../../../../src/index.ts'
 import { type Scenario, explore, fake, parsePlan, renderPlan } from '../../../../src/testing.ts'
+import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
 import { runPlan } from '../run-plan.ts'
 import { seeds, targetedRun } from '../targeting/targeted-runs.ts'
 
@@ -48,6 +49,26 @@ it('the targeted faults keep to faults.kinds', SLOW, () => {
   const scenario: Scenario = { ...COUNTING, faults: { kinds: ['pause'] } }
   const types = seeds(20).flatMap((seed) => targetedRun(scenario, seed).plan.faults.map(({ fault }) => fault.type))
   expect(new Set(types)).toEqual(new Set(['pause', 'resume']))
+})
+
+it('no link stays blocked for much longer than faults.durationMs', SLOW, async () => {
+  const protocol: Scenario['protocol'] = ({ inbox, outbox }) =>
+    rx.merge(
+      rx.interval(100).pipe(rx.tap((count) => outbox.next({ pid: BROADCAST, msg: { counts: [count] } }))),
+      inbox.pipe(
+        rx.groupBy(({ pid }) => pid),
+        rx.mergeMap(rx.pipe(rx.debounceTime(2_000), rx.map(() => 'suspected'))),
+      ),
+    )
+  const faults = { kinds: ['cut', 'partition'], durationMs: 20 } as const
+  const scenario = { peers: 3, untilMs: 6_000, faults, protocol, checks: never('suspected') }
+  expect(await explore({ scenario, seeds: 30, progress: false })).toMatchObject({ seeds: 30 })
+})
+
+it('a lone node is never partitioned', () => {
+  const types = seeds(40).flatMap((seed) => generatePlan({ ...COUNTING, peers: 1 }, seed).faults.map(({ fault }) => fault.type))
+  expect(types).toContain('crash')
+  expect(types).not.toContain('partition')
 })
 
 it.each([

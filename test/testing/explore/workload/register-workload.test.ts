@@ -27,7 +27,7 @@ const local = (options: Partial<RegisterWorkloadOptions<Answer>>): Scenario => (
     ...options,
   }),
 })
-const search = (scenario: Scenario) => explore({ scenario, seeds: 5, shrink: false, progress: false, throwOnFailure: false })
+const search = (scenario: Scenario, seeds = 5) => explore({ scenario, seeds, shrink: false, progress: false, throwOnFailure: false })
 
 it('passes a correct register beside commands of its own, and reports latency and messages', async () => {
   const { failure, report } = await search(local({ clients: [1], commands: () => [{ atMs: 5, pid: 2, name: 'join' }] }))
@@ -72,6 +72,11 @@ it('judges random histories as the general checker does', { tags: 'slow' }, () =
 it('fails if no call is answered before the faults end', async () => {
   const protocol: RegisterWorkloadOptions<Answer>['protocol'] = (_node, _local, calls) =>
     calls.pipe(rx.scan((last: Answer, call) => ({ ...last, ...call }), { id: 0 }), rx.delay(600))
-  const { failure } = await search(local({ clients: [1], protocol }))
-  expect(failure?.violation.check).toBe('a call is answered before the faults end')
+  const scenario = local({ clients: [1], protocol })
+  const name = 'a call is answered before the faults end'
+  expect((await search(scenario, 10)).failure?.violation.check).toBe(name)
+  expect((await search({ ...scenario, strict: { allow: [name] } }, 10)).failure).toBeUndefined()
+  // A single seed, as in a regression test, may answer nothing in time.
+  const { failure, report } = await search(scenario, 1)
+  expect([failure, report.hints]).toMatchObject([undefined, [{ name }]])
 })

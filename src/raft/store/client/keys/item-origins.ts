@@ -61,7 +61,16 @@ function convertedPaths(before: readonly Leaves[], after: readonly Leaves[]): Se
 function leavesOf(value: unknown, path = '', leaves: Leaves = new Map()): Leaves {
   if (isPlainObject(value)) {
     for (const [name, part] of Object.entries(value)) leavesOf(part, `${path}.${name}`, leaves)
-  } else if (isDate(value)) leaves.set(path, `date ${value.getTime()}`)
-  else if (typeof value !== 'object') leaves.set(path, `${typeof value} ${String(value)}`)
+  } else if (isDate(value) || typeof value !== 'object') leaves.set(path, textOf(value))
   return leaves
+}
+
+/**
+ * Returns a text that the usual conversions do not change: trimming, a change of case, and parsing
+ * a number or a date. Such a part may be all that tells the items of a sorted array apart.
+ */
+function textOf(leaf: unknown): string {
+  if (isDate(leaf)) return `${leaf.getTime()}`
+  const text = String(leaf).trim()
+  return /^\d{4}-\d\d-\d\d/.test(text) ? `${Date.parse(text) || text}` : text.toLowerCase()
 }

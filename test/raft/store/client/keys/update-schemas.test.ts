@@ -128,6 +128,20 @@ describe.each(UPDATES)('%s', (call, update) => {
       [{ meta: { at: new Date(1) }, added: 'a' }, { meta: { at: new Date(2) }, added: 'b' }],
     ],
     [
+      'it stays with its item if the schema sorts by a name that it converts',
+      z.array(z.object({ name: z.string().trim().toLowerCase() })).transform((list) => list.toSorted((a, b) => a.name.localeCompare(b.name))),
+      [{ name: 'Bob ', added: 'b' }, { name: 'al', added: 'a' }],
+      same,
+      [{ name: 'al', added: 'a' }, { name: 'bob', added: 'b' }],
+    ],
+    [
+      'it stays with its item if the schema sorts by a date that it parses',
+      z.array(z.object({ at: z.coerce.date() })).transform((list) => list.toSorted((a, b) => +a.at - +b.at)),
+      [{ at: '1970-01-02T00:00:00Z', added: 'b' }, { at: 1, added: 'a' }],
+      same,
+      [{ at: new Date(1), added: 'a' }, { at: new Date(86_400_000), added: 'b' }],
+    ],
+    [
       'it stays in the items of a union',
       z.array(z.union([z.object({ type: z.literal('a'), n }), z.object({ type: z.literal('b'), name: z.string().trim() })])),
       [{ type: 'a', n: 1 }, { type: 'b', name: ' b', n: 2 }],
