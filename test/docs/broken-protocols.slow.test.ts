@@ -195,7 +195,7 @@ it('the search of a replicated log fails if a leader commits what a minority has
     read('examples/raft.ts'),
     sampleOf('docs/how-to/exploring.md', 'registerWorkload({'),
   )
-  const oneSeed: Edit = ['seeds: 50', 'firstSeed: 15, seeds: 1, shrink: false, progress: () => {}']
+  const oneSeed: Edit = ['seeds: 50', 'firstSeed: 7, seeds: 1, shrink: false, progress: () => {}']
   await run(source, oneSeed)
   const minority: Edit = ['rx.map(indexOfMajority)', 'rx.map((all) => Math.max(...all))']
   await expect(run(source, oneSeed, minority)).rejects.toThrow('agreement: at index')
