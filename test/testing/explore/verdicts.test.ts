@@ -242,6 +242,12 @@ describe('hints', () => {
     expect(await verdict({ ...changes, strict: { allow: [name] } }, 2)).toEqual(PASSES)
   })
 
+  it('have "no envelope faults" only if no protocol sends an envelope of its own', async () => {
+    expect(await verdict({ peers: 2, envelopeFaults: true, faults: undefined }, 100)).toEqual([undefined, 'no envelope faults'])
+    const protocol: Scenario['protocol'] = (node, local, commands) => (talking(node, local, commands), node.inbox)
+    expect(await verdict({ peers: 2, envelopeFaults: true, faults: undefined, protocol }, 100)).toEqual(PASSES)
+  })
+
   it('leave out the last of a series of functions, and one that runs in another seed', async () => {
     const checks: Scenario['checks'] = (world, { seed }) => {
       const tick = (): void => world.at(world.nowMs + 90, tick)

@@ -195,7 +195,7 @@ it.each([
 
 it.each([
   ['show=output', 'no protocol: the test watches outputs'],
-  ['protocol=broken', 'TypeError in replyWith'],
+  ['protocol=broken', /TypeError in replyWith.*throw a plain Error/s],
 ])('a text test with %s fails with "%s"', (options, message) => {
   const text = `# a slip\ncluster 2 ${options}\noutbox1 a---\n----`
   expect(() => runMarbleTests(text, 'slip.txt', [clusterCommand({ broken })])).toThrow(message)

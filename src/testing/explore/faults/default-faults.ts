@@ -13,7 +13,7 @@ const DENSE_SEED_OFFSET = 89 * 2 ** 40
 /** Without `envelopeFaults`, the fraction of seeds that follow a style. */
 const STYLE_SHARE = 0.8
 /** The fraction of seeds whose random faults come at least ten times in a run. */
-const DENSE_SHARE = 0.5
+const DENSE_SHARE = 0.6
 /** The same with `envelopeFaults`. It is low because random faults disrupt the timed ones. */
 const DENSE_SHARE_BESIDE_ENVELOPE_FAULTS = 0.1
 

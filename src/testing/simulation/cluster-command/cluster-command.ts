@@ -104,9 +104,10 @@ function runClusterTest(
     withHandlerObserver(world.runStats, () => inVirtualTime(world.time, run))
   } catch (error) {
     if (world.warning === undefined) throw error
-    // Leave out the advice on `strict`, which a marble test cannot set.
+    // Replace the advice on `strict`, which a marble test cannot set.
     const { name, problem, remedy } = world.warning
-    throw marbleProblem(`${name}: ${problem}. ${remedy}`)
+    const wayOut = world.runStats.mistakes.has(name) ? '. If you mean it, throw a plain Error' : ''
+    throw marbleProblem(`${name}: ${problem}. ${remedy}${wayOut}`)
   }
   world.warn(`in the marble test "${escapeText(test.title)}", `)
   return recorder.toPart(test, fromMs, frames)
