@@ -1,32 +1,20 @@
 /** Reads a key for an update, so that writing the value back neither loses nor distorts a part. */
+import { inspect } from 'node:util'
 import type { Decode } from '../../../../common/handlers/decode-with.ts'
 import { copyData } from '../../../replication/state/copy-data.ts'
 import type { StoreRecord } from '../../state/store-record.ts'
 import { decodeValue } from '../../state/stored-value.ts'
 import { type KeySetup, decodedEntry } from './key-steps.ts'
 import { withUnknownFields } from './unknown-fields.ts'
-import { hasPart, unreadPartsOf } from './unread-parts.ts'
-import {
-  ABSENT,
-  type Difference,
-  type Path,
-  differencesOf,
-  fieldOf,
-  partId,
-} from './value-differences.ts'
+import { ABSENT, type Difference, type Path, differencesOf } from './value-differences.ts'
 
-const TWICE =
-  'the schema has converted this part, and would convert it again at the next read: return its ' +
-  'stored form, or use put'
-const UNREAD =
-  'the schema has replaced or filtered out data that it does not understand, which the update ' +
-  'would erase: extend the schema, or use put'
+const TWICE = 'the schema has converted this part, and would convert it again at the next read'
 
 /** What an update starts from. */
 export interface PresentValue {
   /** The value as the schema has decoded it, with the fields that the schema does not know. */
   readonly value: unknown
-  /** The setup for the write. It refuses a value that would lose or distort a stored part. */
+  /** The setup for the write. It refuses a part that the next read would convert a second time. */
   readonly setup: KeySetup
 }
 
@@ -40,21 +28,9 @@ export function presentValue(setup: KeySetup, record: StoreRecord | undefined): 
   const differences = differencesOf(stored, decoded)
   if (differences.length === 0) return { value: decoded, setup }
   const conversions = differences.filter(({ after }) => after !== ABSENT)
-  const unread = unreadPartsOf(stored, decoded, differences, decode)
-  const refusing = refusingUnread(refusingConverted(decode, conversions), unread)
   return {
     value: withUnknownFields(stored, decoded, decode),
-    setup: { ...setup, decode: refusing },
-  }
-}
-
-/** Returns a decoder that refuses a value that still has the fallback or array of such a part. */
-function refusingUnread(decode: Decode<unknown>, unread: readonly Difference[]): Decode<unknown> {
-  return (written) => {
-    const again = decode(written)
-    const lost =
-      'value' in again && unread.find(({ path, after }) => hasPart(again.value, path, after))
-    return lost ? refusal(lost.path, UNREAD) : again
+    setup: { ...setup, decode: refusingConverted(decode, conversions) },
   }
 }
 
@@ -79,10 +55,21 @@ function refusingConverted(
       surplus.set(field, (surplus.get(field) ?? 0) + count)
     }
     const twice = changes.find(({ field, id }) => (surplus.get(field) ?? 0) > 0 && outputs.has(id))
-    return twice === undefined ? again : refusal(twice.path, TWICE)
+    if (twice === undefined) return again
+    return {
+      issues: [
+        `${['value', ...twice.path].join('.')}: ${TWICE}: return its stored form, or use put`,
+      ],
+    }
   }
 }
 
-function refusal(path: Path, reason: string): ReturnType<Decode<unknown>> {
-  return { issues: [`${['value', ...path].join('.')}: ${reason}`] }
+/** Identifies a part by its field and its content. */
+function partId(path: Path, part: unknown): string {
+  return `${fieldOf(path)} ${inspect(part, { maxStringLength: null })}`
+}
+
+/** Returns a path without its indexes, because an update may move the items of an array. */
+function fieldOf(path: Path): string {
+  return path.filter((key) => typeof key === 'string').join()
 }

@@ -1,5 +1,5 @@
 /** Compares a value with what a schema has made of it. */
-import { inspect, isDeepStrictEqual } from 'node:util'
+import { isDeepStrictEqual } from 'node:util'
 import { isBytes, isPlainObject } from '../../../../common/base/built-ins.ts'
 import type { Fields } from '../../../../common/base/fields.ts'
 
@@ -35,16 +35,6 @@ export function differencesOf(original: unknown, other: unknown): Difference[] {
   }
   compare(original, other)
   return differences
-}
-
-/** Identifies a part by its field and its content. */
-export function partId(path: Path, part: unknown): string {
-  return `${fieldOf(path)} ${inspect(part, { maxStringLength: null })}`
-}
-
-/** Returns a path without its indexes, because an update may move the items of an array. */
-export function fieldOf(path: Path): string {
-  return path.filter((key) => typeof key === 'string').join()
 }
 
 /** Returns the parts of the first value, if both are arrays or both are plain objects. */

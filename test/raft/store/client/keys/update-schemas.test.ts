@@ -20,8 +20,6 @@ const euros = n.transform((cents) => cents / 100)
 const Prices = z.array(z.object({ price: euros }))
 const counted: Change = (value) => ({ ...value, n: value.n + 1 })
 const same: Change = (value) => value
-const Theme = z.enum(['light', 'dark']).catch('light')
-const Known = z.array(z.unknown()).transform((list) => list.filter((one) => Counter.safeParse(one).success))
 let serial = 0
 
 /** Stands for a schema that modifies its input, as Ajv does with `removeAdditional`. */
@@ -160,11 +158,6 @@ describe.each(UPDATES)('%s', (call, update) => {
       [{ price: 50_000 }, { price: 500 }, { price: 5 }],
     ],
     ['a conversion may change nothing the second time', z.string().trim(), ' a ', same, 'a'],
-    ['a fallback may be replaced', z.object({ theme: Theme }), { theme: 'solar' }, () => ({ theme: 'dark' }), { theme: 'dark' }],
-    ['a fallback may replace null', Counter.extend({ theme: Theme }), { n: 0, theme: null }, counted, { n: 1, theme: 'light' }],
-    ['a coercion is no fallback', z.array(z.coerce.boolean()), [1, 0], same, [true, false]],
-    ['nor is a sorted item that equals it', z.array(Theme).transform((list) => list.toSorted()), ['light', 'dark'], same, ['dark', 'light']],
-    ['a list may grow if its schema has understood every item', Known, [{ n: 1 }], (list) => [...list, { n: 2 }], [{ n: 1 }, { n: 2 }]],
     ['a sorted list may grow', z.array(n).transform((list) => list.toSorted()), [3, 1, 2], (list) => [...list, 0], [1, 2, 3, 0]],
     ['bytes may become a Buffer', z.instanceof(Uint8Array).transform((bytes) => Buffer.from(bytes)), Uint8Array.of(1), same, Uint8Array.of(1)],
   ])('%s', async (_, schema, stored, change, value) => {
@@ -178,19 +171,6 @@ describe.each(UPDATES)('%s', (call, update) => {
     ['value', z.date().transform((date) => new Date(+date + 1)), new Date(0), same],
   ])('refuses to write %s in its converted form', async (part, schema, value, change) => {
     const message = expect.stringContaining(`${call}: ${part}: the schema has converted this part`)
-    expect(await outcomeOf(schema, value, change)).toMatchObject({ value, error: { code: 'INVALID_ARGUMENT', message } })
-  })
-
-  it.each<[string, string, AnySchema, unknown, Change]>([
-    ['a fallback', 'value.theme', Counter.extend({ theme: Theme }), { n: 0, theme: 'solar' }, counted],
-    ['undefined', 'value.size', Counter.extend({ size: n.optional().catch(undefined) }), { n: 0, size: 'XL' }, counted],
-    ['a moved fallback', 'value.1', z.array(Theme), ['dark', 'solar'], (list) => list.toReversed()],
-    ['an encoded fallback', 'value.1', z.array(z.coerce.date().catch(new Date(0))), [5, 'soon'], (list) => list.map(Number)],
-    ['a fallback object', 'value.pay.by', Counter.extend({ pay: z.object({ by: z.literal('cash') }).catch({ by: 'cash' }) }), { n: 0, pay: { by: 'card' } }, counted],
-    ['a filtered list', 'value.list', Counter.extend({ list: Known }), { n: 0, list: [{ text: 'new' }, { n: 1 }] }, counted],
-    ['an empty list', 'value', z.array(n).catch([]), [1, 'two'], (list) => [...list, 3]],
-  ])('refuses to write %s over what the schema does not understand', async (_, part, schema, value, change) => {
-    const message = expect.stringContaining(`${call}: ${part}: the schema has replaced or filtered out data`)
     expect(await outcomeOf(schema, value, change)).toMatchObject({ value, error: { code: 'INVALID_ARGUMENT', message } })
   })
 })
