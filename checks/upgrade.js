@@ -1,4 +1,5 @@
 /** `npm run check:upgrade`: clusters and programs of the previous release work with this build. */
+import { deepStrictEqual, ok, strictEqual } from 'node:assert'
 import { join } from 'node:path'
 import { readOptions } from '../harness/options.js'
 import { KEEP, runCheck } from './steps.js'
@@ -49,14 +50,41 @@ async function upgradeAndReturn(/** @type {StoreCluster} */ cluster, /** @type {
   await cluster.agree(4)
 }
 
+/**
+ * Saves the store through the release, which cannot tell when a key expires, and then through this
+ * build. Restores the second backup while the release leads.
+ */
+async function restoreIntoMixedGroup(/** @type {StoreCluster} */ cluster) {
+  const valuesAt = async (/** @type {number} */ pid) => (await cluster.ask(pid, 'list')).map(({ value }) => value)
+  // Every second write has a `ttlMs`.
+  const countExpiring = async () => (await valuesAt(CLIENT)).filter(({ count }) => count % 2 === 1).length
+  await cluster.restartIdle(CLIENT, THIS_BUILD)
+  const partial = await cluster.ask(CLIENT, 'backup')
+  strictEqual(partial.leasedKeys, await countExpiring(), 'the backup miscounts the keys that it left out')
+
+  await cluster.restartIdle(1, THIS_BUILD)
+  const { keys, leasedKeys = 0 } = await cluster.ask(1, 'backup')
+  ok(leasedKeys < partial.leasedKeys, 'the backup of this build has no expiring keys')
+  const values = await valuesAt(1)
+  for (const pid of [...REPLICAS, CLIENT]) await cluster.ask(pid, 'stopWatching')
+  await cluster.ask(3, 'lead')
+  strictEqual((await cluster.ask(1, 'restore')).keys, keys, 'the restore has skipped keys')
+  for (const pid of REPLICAS) deepStrictEqual(await valuesAt(pid), values, `the restore has changed values at ${pid}`)
+  await cluster.compareHashes()
+}
+
 /** @typedef {(check: import('./steps.js').Check, release: string, folder: string) => Promise<string>} Upgrade */
 
-/** @type {(run: (cluster: StoreCluster, release: string) => Promise<void>) => Upgrade} */
-const withStore = (run) => async (check, release, folder) => {
+/** @typedef {(cluster: StoreCluster, release: string) => Promise<void>} StoreSteps */
+
+/** @type {(run: StoreSteps, afterWrites?: StoreSteps) => Upgrade} */
+const withStore = (run, afterWrites) => async (check, release, folder) => {
   const cluster = new StoreCluster(check, folder)
   try {
     await run(cluster, release)
-    return await cluster.verify()
+    const summary = await cluster.verify()
+    await afterWrites?.(cluster, release)
+    return summary
   } finally {
     cluster.close()
   }
@@ -79,7 +107,7 @@ const UPGRADES = {
   zeromq: underTraffic('zeromq'),
   tls: underTraffic('tls'),
   nats: upgradeNodesOnNats,
-  rollback: withStore(upgradeAndReturn),
+  rollback: withStore(upgradeAndReturn, restoreIntoMixedGroup),
   'joined-zeromq': (_, release) => upgradeJoinedCluster(release, 'tcp'),
   'joined-tls': (_, release) => upgradeJoinedCluster(release, 'tls'),
 }
@@ -93,7 +121,8 @@ const USAGE = `Usage: npm run -s check:upgrade -- [options]
 Builds ${PREVIOUS_RELEASE} from the git history. Moves three store processes and a client from it to this
 build, one at a time, under writes and with keys, and rolls them back. No acknowledged write may be
 lost, and no watch may have a gap. Both builds must agree on the store's hash before and after its
-move to version 4.
+move to version 4, and after a restore of expiring keys. A backup through the release must count the
+expiring keys that it leaves out.
 
 This runs on ZeroMQ, TLS and NATS. No process may report a malformed packet or message, or an older
 release. On ZeroMQ and TLS, every pair of replicas also exchanges requests, refusals, streams, topics,
