@@ -111,7 +111,7 @@ it('the tutorial quotes the example, and finds Figure 8', () => {
   expect(execFileSync(process.execPath, ['draw.mjs'], { cwd, encoding: 'utf8' })).toBe('as drawn\n')
 })
 
-it("the tutorial's search of 200 seeds tries both partitions and pauses", async () => {
+it("the first 200 seeds of the tutorial's search try both partitions and pauses", async () => {
   const { failure, coverage } = await explore({ scenario: raftScenario, seeds: 200, progress() {}, throwOnFailure: false })
   expect(failure).toBeUndefined()
   for (const kind of ['partition', 'pause']) expect(coverage[kind], kind).toBeGreaterThanOrEqual(10)

@@ -110,7 +110,10 @@ export class RestoreCommands {
       if (typeof result !== 'number') {
         const { maxLeaseMs } = result as StoreUsage
         const what = `a key of the backup expires in ${time - nowMs} ms, but the store allows up to ${maxLeaseMs} ms`
-        throw new ClusterError('RESTORE_FAILED', `${what}: raise maxLeaseMs on every replica`)
+        throw new ClusterError(
+          'RESTORE_FAILED',
+          `${what}: finish any upgrade, or raise maxLeaseMs on every replica`,
+        )
       }
       this.#leases.set(time, result)
     }

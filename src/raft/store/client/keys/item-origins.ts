@@ -6,7 +6,7 @@
 import { isDate, isPlainObject } from '../../../../common/base/built-ins.ts'
 import { ABSENT, differencesOf } from './value-differences.ts'
 
-/** The primitives and dates in an item, as text, by their paths. */
+/** The primitives, dates and lists of them in an item, as text, by their paths. */
 type Leaves = Map<string, string>
 
 /** Returns the origin of each decoded item, or undefined where several items could be it. */
@@ -61,8 +61,13 @@ function convertedPaths(before: readonly Leaves[], after: readonly Leaves[]): Se
 function leavesOf(value: unknown, path = '', leaves: Leaves = new Map()): Leaves {
   if (isPlainObject(value)) {
     for (const [name, part] of Object.entries(value)) leavesOf(part, `${path}.${name}`, leaves)
-  } else if (isDate(value) || typeof value !== 'object') leaves.set(path, textOf(value))
+  } else if (Array.isArray(value)) leaves.set(path, value.filter(isLeaf).map(textOf).join())
+  else if (isLeaf(value)) leaves.set(path, textOf(value))
   return leaves
+}
+
+function isLeaf(value: unknown): boolean {
+  return isDate(value) || typeof value !== 'object'
 }
 
 /**

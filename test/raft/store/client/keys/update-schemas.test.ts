@@ -142,6 +142,13 @@ describe.each(UPDATES)('%s', (call, update) => {
       [{ at: new Date(1), added: 'a' }, { at: new Date(86_400_000), added: 'b' }],
     ],
     [
+      'it stays with its item if the schema sorts by a nested list',
+      z.array(z.object({ path: z.array(n) })).transform((list) => list.toSorted((a, b) => a.path[0]! - b.path[0]!)),
+      [{ path: [2], added: 'b' }, { path: [1], added: 'a' }],
+      same,
+      [{ path: [1], added: 'a' }, { path: [2], added: 'b' }],
+    ],
+    [
       'it stays in the items of a union',
       z.array(z.union([z.object({ type: z.literal('a'), n }), z.object({ type: z.literal('b'), name: z.string().trim() })])),
       [{ type: 'a', n: 1 }, { type: 'b', name: ' b', n: 2 }],
