@@ -64,6 +64,7 @@ export async function run({ seeds, runs, searches, cpuSeconds, only }, log) {
   const all = (await Promise.all(groups.map((group) => group()))).flat()
   for (const { protocol, bug, find, findByDefault } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
+    if (searches === 0 && findByDefault === undefined) continue
     const startMs = performance.now()
     const skippedSeeds = []
     const skipped = (seed) => skippedSeeds.push(seed)

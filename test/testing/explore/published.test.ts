@@ -1,28 +1,25 @@
 /** One failing seed for each published error. `bench -- planted --only published` searches for them. */
 import { expect, it } from 'vitest'
-import { DEFAULT_KINDS, type Scenario } from '../../../src/testing.ts'
+import type { Scenario } from '../../../src/testing.ts'
 import { PUBLISHED_ERRORS } from '../../scenarios/published/published.ts'
 import { targetedRun } from './targeting/targeted-runs.ts'
 import { runPlan } from './run-plan.ts'
 
-/** Without power failures, which a protocol without a disk does not notice. */
-const DISKLESS = { faults: { kinds: DEFAULT_KINDS.filter((kind) => kind !== 'power-off'), everyMs: 2_000 } }
-
-it.each<[keyof typeof PUBLISHED_ERRORS, number, string, Partial<Scenario>?]>([
+it.each<[keyof typeof PUBLISHED_ERRORS, number, string]>([
   ['BookKeeper loses a confirmed entry', 41, 'no lost entry'],
-  ['CRAQ deletes a version too early', 64, 'fresh reads'],
+  ['CRAQ deletes a version too early', 90, 'fresh reads'],
   ['Chord loses its ring', 5, 'one ring'],
   ['EPaxos keeps one ballot', 373, 'one value per instance'],
-  ['Raft allows rival changes of members', 20, 'one entry per index', DISKLESS],
+  ['Raft allows rival changes of members', 100, 'one entry per index'],
   ['Raft votes within a lease', 10_280, 'one lease at a time'],
   ['VR forgets a view change', 23, 'one order'],
   ['a diskless register forgets a write', 111, 'fresh reads'],
 ])(
   '%s in seed %i, whose plan passes once it is corrected',
   { tags: 'slow' },
-  (error, seed, check, options) => {
+  (error, seed, check) => {
     const scenarioOf = PUBLISHED_ERRORS[error]
-    const { plan, violation } = targetedRun({ ...(scenarioOf('published') as Scenario), ...options }, seed)
+    const { plan, violation } = targetedRun(scenarioOf('published') as Scenario, seed)
     expect(violation?.check).toBe(check)
     expect(runPlan(scenarioOf('corrected') as Scenario, plan).violation).toBeUndefined()
   },
