@@ -2,7 +2,7 @@
 import * as rx from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type ClusterNode, replyWith } from '../../../src/index.ts'
-import { clusterCommand, runMarbleTests, simulate, simulateAsync } from '../../../src/testing.ts'
+import { clusterCommand, fake, runMarbleTests, simulate, simulateAsync } from '../../../src/testing.ts'
 import type { SimulationOptions, World } from '../../../src/testing.ts'
 
 type Options = Partial<SimulationOptions>
@@ -191,6 +191,13 @@ it.each([
   const text = `# a burst\ncluster 2 opening bufSize=1 ${show}\noutbox1 (abc)\n----`
   runMarbleTests(text, 'burst.txt', [clusterCommand()], { throwOnFailure: false })
   expect(hints).toEqual(expected.map((one) => expect.stringContaining(one)))
+})
+
+it('a test that only calls a fake needs no time', async () => {
+  const hints = collectHints()
+  const db = fake('db', () => ({ get: () => 1 }))
+  await simulateAsync({ peers: 1 }, async () => expect(await db.get()).toBe(1))
+  expect(hints).toEqual([expect.stringContaining('no time passed')])
 })
 
 it.each([

@@ -53,16 +53,16 @@ export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): Pr
 }
 
 /**
- * Returns an upper bound on the duration of a fault that `processFaults` adds. The factor is 4
+ * Returns an upper bound on the duration of a targeted fault. The factor is 4
  * because `durationMs` is a mean, and a link's random downtime averages a quarter of the maximum.
  */
 export function longestFaultMsOf({ faults }: Scenario): number {
   return 4 * ((faults || {}).durationMs ?? Infinity)
 }
 
-/** Returns whether a cut or a partition may last until the heal, which `durationMs` rules out. */
+/** Returns whether a cut or a partition may last until the heal, which a short `durationMs` rules out. */
 export function mayLast(scenario: Scenario): boolean {
-  return longestFaultMsOf(scenario) === Infinity
+  return longestFaultMsOf(scenario) >= scenario.untilMs
 }
 
 /**

@@ -92,7 +92,7 @@ export function* coverageGapsIn(
     yield {
       name: 'no faults',
       problem: 'no fault hit in any seed',
-      remedy: 'Leave more of untilMs before recoveryMs, or set faults: false if you mean that',
+      remedy: 'Leave more of untilMs before recoveryMs, allow more kinds, or set faults: false',
       isHint: seeds < SEEDS_MIN,
     }
   if (envelopeFaults && seeds >= ENVELOPE_SEEDS_MIN && !counts.get('run')?.has('envelopes'))

@@ -12,6 +12,7 @@ import type { SimWorld } from '../../simulation/sim-world.ts'
 import { shuffled } from '../shared/random-choice.ts'
 import type { Outages } from '../faults/outages.ts'
 import type { Plan } from '../shared/plan.ts'
+import { longestFaultMsOf } from '../faults/process-faults.ts'
 import type { Scenario } from '../scenario.ts'
 import { TargetedFaults, type Hit } from './targeted-faults.ts'
 import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
@@ -133,6 +134,7 @@ class Adversary {
   readonly #random: Random
   readonly #allowed: ReadonlySet<string>
   readonly #startMs: number
+  readonly #longestMs: number
   readonly #endMs: number
   readonly #stepMs: number
   readonly #quietMs: number
@@ -170,6 +172,7 @@ class Adversary {
     this.#tactics = tactics
     this.#random = random
     this.#allowed = allowedKinds(scenario)
+    this.#longestMs = longestFaultMsOf(scenario)
     this.#startMs = startMsOf(plan, tactics)
     this.#endMs = plan.healedMs ?? plan.untilMs
     this.#stepMs = stepMsOf(scenario, plan)
@@ -397,7 +400,8 @@ class Adversary {
     const isLong = crash === undefined || this.#random() < this.#tactics.outage
     const pauses = isLong && this.#allowed.has('pause') && (!crash || this.#random() < 0.5)
     const ms = isLong ? Math.ceil(this.#logUniform(20, this.#endMs)) : RESTART_MS
-    if (pauses || crash) add(pauses ? 'pause' : (crash as 'crash'), ms, pid)
+    if (pauses || crash)
+      add(pauses ? 'pause' : (crash as 'crash'), Math.min(ms, this.#longestMs), pid)
   }
 
   #logUniform(min: number, max: number): number {

@@ -11,6 +11,7 @@ import type { Passage } from '../../simulation/faults/call-faults.ts'
 import { CALL_ACTIONS } from '../../simulation/faults/check-fault.ts'
 import type { CallFault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
+import { longestFaultMsOf } from '../faults/process-faults.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
 import { allowedKinds } from './tactics.ts'
@@ -64,6 +65,7 @@ export function targetCalls(
   const moves = some.length > 0 || possible.length === 0 ? some : [oneOf(...possible)]
   const [rate, reach] = oneOf([0.08, 1], [0.2, 1], [0.25, 0.5], [0.5, 0.35], [0.9, 0.2])
   const arrivals = new Arrivals()
+  const longestMs = longestFaultMsOf(scenario)
   /**
    * For each pair of fault and kind of call: whether this seed targets it, and the number of such
    * calls so far.
@@ -86,7 +88,8 @@ export function targetCalls(
     if (hits.length === 0) return []
     const { action } = oneOf(...hits)
     const ms = durationOf(action, random, plan, nowMs)
-    const delay = ms === undefined ? undefined : ({ kind: 'fixed', ms } as const)
+    const delay =
+      ms === undefined ? undefined : ({ kind: 'fixed', ms: Math.min(ms, longestMs) } as const)
     const fault: CallFault = { type: 'call', action, leg, name, pid, ...defined({ nth, delay }) }
     faults.push({ atMs, fault })
     return [fault]

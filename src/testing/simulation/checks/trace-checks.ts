@@ -134,7 +134,8 @@ export class TraceChecks {
     for (const [check, addedMs] of this.#addedMs) {
       const name = `${check} saw no event`
       const problem = 'nothing happened after the check was added'
-      const remedy = 'Add it before time passes, and before the first await'
+      const remedy =
+        'Add it before time passes, and before the first await, unless it tests silence'
       // If time has passed since, the check may be a test of silence.
       const isHint = this.#host.nowMs > addedMs
       this.#host.runStats.suspicions.raise(name, () => ({ name, problem, remedy, isHint }))

@@ -11,8 +11,8 @@ import type { RunStats } from './run-stats.ts'
 export class RunHints {
   /** Whether the test has injected a fault so far. */
   hasFault = false
-  /** Whether the test has taken a node to call it, as with `world.as`. */
-  hasUsedNode = false
+  /** Whether the test has called a fake, or taken a node to call it, as with `world.as`. */
+  hasCalled = false
   /** Whether the test has a check that needs events, such as `always`. */
   hasCheck = false
   /** How many envelopes have been sent, and whether any has arrived or become a dead letter. */
@@ -58,8 +58,7 @@ export class RunHints {
     const { sent, isSettled } = this.envelopes
     const remedy = 'Let the run last longer, with world.run or world.sleep'
     // A test may only call a node or a fake and assert on the result, for which no time must pass.
-    const hasCalled = this.hasUsedNode || this.#runStats.counts.has('method')
-    const report = hasCalled && !this.hasCheck && sent === 0 ? 'hint' : 'untested'
+    const report = this.hasCalled && !this.hasCheck && sent === 0 ? 'hint' : 'untested'
     if (lastedMs === 0)
       this.#runStats[report]('no time passed', 'the test ended as it began', remedy)
     else if (sent > 0 && !isSettled && !this.hasFault)

@@ -3,6 +3,7 @@ import * as rx from 'rxjs'
 import { expect, it } from 'vitest'
 import { BROADCAST } from '../../../../src/index.ts'
 import { type Scenario, explore, fake, parsePlan, renderPlan } from '../../../../src/testing.ts'
+import { turnoverOf } from '../../../../src/testing/explore/targeting/turnover-tactics.ts'
 import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
 import { runPlan } from '../run-plan.ts'
 import { seeds, targetedRun } from '../targeting/targeted-runs.ts'
@@ -63,6 +64,27 @@ it('no link stays blocked for much longer than faults.durationMs', SLOW, async (
   const faults = { kinds: ['cut', 'partition'], durationMs: 20 } as const
   const scenario = { peers: 3, untilMs: 6_000, faults, protocol, checks: never('suspected') }
   expect(await explore({ scenario, seeds: 30, progress: false })).toMatchObject({ seeds: 30 })
+})
+
+it.each<[string, Partial<Scenario>]>([
+  ['a fake', { async: true }],
+  ['an envelope', { envelopeFaults: ['drop'] }],
+])('no pause at %s lasts much longer than faults.durationMs', SLOW, async (_, options) => {
+  const db = fake('db', () => ({ get: () => 1 }))
+  const protocol: Scenario['protocol'] = ({ inbox, outbox }) =>
+    rx.merge(
+      inbox,
+      rx.interval(500).pipe(rx.exhaustMap((count) => (options.async ? db.get().catch(() => 0) : [outbox.next({ pid: BROADCAST, msg: count })]))),
+      rx.interval(100).pipe(rx.timeInterval(), rx.filter(({ interval }) => interval > 1_000), rx.map(() => 'late')),
+    )
+  const scenario = { peers: 2, untilMs: 6_000, faults: { kinds: ['pause'], durationMs: 20 }, protocol, checks: never('late'), ...options } as const
+  expect(await explore({ scenario, seeds: 60, progress: false })).toMatchObject({ seeds: 60 })
+})
+
+it('a long faults.durationMs rules out no style', () => {
+  const styled = (faults: Scenario['faults']) => seeds(20).filter((seed) => turnoverOf({ ...COUNTING, faults }, seed))
+  expect(styled({ durationMs: 60_000 })).toEqual(styled({}))
+  expect(styled({})).not.toEqual([])
 })
 
 it('a lone node is never partitioned', () => {

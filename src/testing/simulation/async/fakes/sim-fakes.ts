@@ -142,6 +142,7 @@ export class SimFakes {
   /** Calls a fake's method synchronously, without latency, faults or a trace event. */
   callNow(settings: FakeSettings, name: string, effect: AnyFunction, args: unknown[]): unknown {
     const process = this.#world.microtasks.process as SimProcess | undefined
+    this.#world.hints.hasCalled = true
     if (process === undefined) return effect(...args)
     this.#world.runStats.count('fake', settings.name, 'calls')
     const sent = this.#toFake({ process, settings, name, args: [] }, args)
@@ -155,7 +156,8 @@ export class SimFakes {
     args: unknown[],
   ): Promise<unknown> {
     const process = this.#world.microtasks.process as SimProcess | undefined
-    const { runStats } = this.#world
+    const { runStats, hints } = this.#world
+    hints.hasCalled = true
     // Do not count calls from the test or its checks, which do not show that the application uses
     // the fake.
     if (this.#tasks.owner !== 'test') runStats.count('fake', settings.name, 'calls')
