@@ -178,7 +178,9 @@ export function lockSafety(world: World): void {
 export function lockLiveness(world: World, healedMs: number, withinMs: number): void {
   const waiting = new Set<Pid>()
   world.trace.subscribe((event) => {
-    if (event.type === 'crashed') waiting.delete(event.pid)
+    // A restarted client may receive a grant that the server has sent to its predecessor.
+    const isGrant = event.type === 'received' && (event.msg as Message).type === 'granted'
+    if (event.type === 'crashed' || isGrant) waiting.delete(event.pid)
   })
   world.trace.pipe(outputs<LockOutput>()).subscribe(({ pid, value }) => {
     if (value.type === 'wants') waiting.add(pid)

@@ -103,8 +103,13 @@ export function shrink(
  * result.
  */
 const STARTS_MAX = 3
+/**
+ * No further plan is shrunk after this many runs, because the others are larger, and would take
+ * even longer.
+ */
+const FURTHER_STARTS_RUNS = 200
 /** The random search ends after this many steps without improvement. */
-const IDLE_STEPS_MAX = 200
+const IDLE_STEPS_MAX = 100
 /**
  * Maximum number of extra runs for the final cleanup and for finding the outputs that matter.
  * Schedule shrinking gets as many again.
@@ -236,19 +241,14 @@ class Shrinker {
     // Otherwise smaller plans might never beat it.
     const first = isEventual ? yield* this.#run(plan) : undefined
     const starts = yield* this.#starts(first ?? original)
-    let budget = this.#runsLeft
+    this.#endBy(STAGE_ENDS.search)
+    const lastStartRun = this.#runs + FURTHER_STARTS_RUNS
     let best: FailingRun | undefined
-    for (const [index, start] of starts.entries()) {
-      // Give each starting plan its share of the runs, plus what earlier ones left unused.
-      const budgetShare = Math.max(1, Math.floor(budget / (starts.length - index)))
-      this.#runsLeft = budgetShare
-      // Do not split the time: one fully shrunk plan is better than three half-shrunk ones.
-      this.#endBy(STAGE_ENDS.search)
+    for (const start of starts) {
       const candidate = yield* this.#minimize(start)
       if (best === undefined || cost(candidate) < cost(best)) best = candidate
-      budget -= budgetShare - this.#runsLeft
+      if (this.#runs > lastStartRun) break
     }
-    this.#runsLeft = budget
     // Mutate only the best plan, because most mutations bring nothing.
     const mutated = yield* this.#mutateRandomly(best as FailingRun)
     this.#endBy(STAGE_ENDS.polish)
