@@ -37,7 +37,7 @@ it(
     const { output } = run('node_modules/vitest/vitest.mjs', 'run')
     expect(output).toContain(blocks('text')[0])
     expect(output).toContain('2 failed | 1 passed')
-    expect(output.split('FAIL  regression.test.js')[1]).toMatch(/\(at \d+ ms, seed 1\)\s+network [^]*a = command pay 1/)
+    expect(output.split('FAIL  regression.test.js')[1]).toMatch(/\(at \d+ ms, seed 88\)\s+network [^]*a = command pay 2/)
     const fix = blocks('js').find((code) => code.startsWith('await bank.charge'))!
     write((code) =>
       code
