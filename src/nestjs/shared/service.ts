@@ -4,7 +4,7 @@
  * transport.
  */
 import { isObject } from '../../common/base/fields.ts'
-import type { CallMeter } from '../../services/flow/call-meters.ts'
+import { type CallMeter, NEST_PREFIX } from '../../services/flow/call-meters.ts'
 import {
   type StreamDefinition,
   type TopicDefinition,
@@ -60,20 +60,18 @@ export const PING = 'rx-cluster/ping'
 /** The pattern of a batch of events. Its data lists their JSON texts. */
 export const BATCH = 'rx-cluster/batch'
 
-const PREFIX = 'nestjs/'
-
 /** The required options of a server and a client. */
 export const SERVICE_RULES: Readonly<Record<'node' | 'service', Rule>> = {
   node: withMethods('a node, such as the CLUSTER_NODE provider', 'deliver', 'bound'),
   service: {
     expected: 'a name of 1 to 248 bytes',
-    accepts: (value) => isText(value) && value !== '' && A_TEXT.accepts(PREFIX + value),
+    accepts: (value) => isText(value) && value !== '' && A_TEXT.accepts(NEST_PREFIX + value),
   },
 }
 
 /** Returns the definitions of a service. */
 export function defineService(service: string): Service {
-  const name = PREFIX + service
+  const name = NEST_PREFIX + service
   return {
     stream: { kind: 'stream', name, request: isText, value: isText },
     topic: { kind: 'topic', name, value: isText },

@@ -30,6 +30,9 @@ export interface FailedAnswer {
   readonly error: unknown
 }
 
+/** Begins the name of the stream and the topic of each NestJS service. */
+export const NEST_PREFIX = 'nestjs/'
+
 /** Returns whether a request or a stream belongs to the library: the store's, or the dashboard's. */
 export function isLibraryCall(name: string): boolean {
   return name.startsWith('rx-cluster/')

@@ -15,8 +15,9 @@ it.each(Object.entries({ callsScenario, locksScenario, oneNodeScenario, nestScen
   '%s holds under faults and deploys',
   { tags: 'simulation' },
   async (_, scenario) => {
-    const { failure, coverage } = await explore({ scenario, seeds: 5, progress: false, throwOnFailure: false })
+    const { failure, coverage, report } = await explore({ scenario, seeds: 5, progress: false, throwOnFailure: false })
     expect(failure?.toString()).toBeUndefined()
+    expect(report.hints).toEqual([])
     expect(coverage['restart']).toBe(5)
   },
 )

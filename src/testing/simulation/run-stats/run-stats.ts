@@ -9,7 +9,7 @@ import { systemEnvironment } from '../../../common/runtime/system.ts'
 import type { Tallies } from '../../../common/ports/facilities/tallies.ts'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { TraceEventOf } from '../../../node/recording/trace-event.ts'
-import { isLibraryCall } from '../../../services/flow/call-meters.ts'
+import { NEST_PREFIX, isLibraryCall } from '../../../services/flow/call-meters.ts'
 import type { Flow } from '../../../services/flow/flow.ts'
 import { describeThrown } from '../time/call-site.ts'
 import type { SimulationOptions } from '../world.ts'
@@ -229,9 +229,11 @@ export class RunStats implements HandlerObserver {
   #release(node: ClusterNode): void {
     for (const flow of this.#flows)
       if (flow.mesh.incarnation === node.incarnation) this.#readFlow(flow)
-    for (const { type, name, total } of servicesOf(node)?.tallies?.report() ?? [])
-      if ((type === 'published' || type === 'heard') && !isLibraryCall(name))
-        this.count('topic', name, type, total)
+    for (const { type, name, total } of servicesOf(node)?.tallies?.report() ?? []) {
+      if ((type !== 'published' && type !== 'heard') || isLibraryCall(name)) continue
+      // A NestJS server listens to its topic even if no client uses `fanOut`.
+      if (total > 0 || !name.startsWith(NEST_PREFIX)) this.count('topic', name, type, total)
+    }
   }
 
   #readFlow(flow: Flow): void {
