@@ -15,6 +15,14 @@ import type { WireFrame } from '../../../src/node/protocol/wire/frames.ts'
 setFlagsFromString('--expose_gc')
 const gc = runInNewContext('gc') as () => void
 
+/** Collects twice, because V8 frees the buffers of one collection in the background until the next. */
+function usedBytes() {
+  gc()
+  gc()
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return heapUsed + arrayBuffers
+}
+
 let world: World
 afterEach(() => world?.end())
 
@@ -88,8 +96,7 @@ describe('a hostile sender', () => {
     const attacker = connectAttacker()
     const { toEpoch } = attacker.report()
     const entry = entryWith([0xc0])
-    gc()
-    const before = process.memoryUsage()
+    const before = usedBytes()
     let first = 1
     for (let frames = 0; frames < 40; frames++) {
       const batches = Array.from({ length: 4_096 }, () =>
@@ -98,11 +105,8 @@ describe('a hostile sender', () => {
       attacker.send(encodeDataFrame(batches))
       world.run(5)
     }
-    gc()
-    const after = process.memoryUsage()
-    const growth = after.heapUsed + after.arrayBuffers - before.heapUsed - before.arrayBuffers
     // Four windows: objects take memory beside the bytes.
-    expect(growth).toBeLessThan(8_000_000)
+    expect(usedBytes() - before).toBeLessThan(8_000_000)
   }, 120_000)
 
   it('gets no more reports by PING than its budget allows', () => {
