@@ -38,6 +38,8 @@ export function slowStore(given?: Speeds): Scenario {
     peers: CLIENT,
     minPeers: CLIENT,
     untilMs: UNTIL_MS,
+    // The checks read the stores themselves.
+    strict: { allow: ['no output'] },
     faults: false,
     conditions: { delay: { kind: 'fixed', ms: FAST.delayMs } },
     protocol: (node, local) => {
