@@ -78,8 +78,8 @@ export interface ChaosOptions {
   readonly everyMs?: number | undefined
   /**
    * Mean duration of a fault, in milliseconds. Default: 1,000, and some seeds of `explore` hold a
-   * partition or a pause for 15 s or more if the run has room for it. If you set it, no cut, pause or
-   * downtime that `explore` aims at a message or a call lasts more than four times as long.
+   * partition or a pause for 15 s or more if the run has room for it. If you set it, the default
+   * faults that `explore` aims at a message or a call last at most four times as long.
    */
   readonly durationMs?: number | undefined
   /** Maximum delay of a frame, in milliseconds. Default: 100. */

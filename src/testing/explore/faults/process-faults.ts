@@ -53,7 +53,7 @@ export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): Pr
 }
 
 /**
- * Returns an upper bound on the duration of a targeted fault. The factor is 4
+ * Returns an upper bound on the duration of a default targeted fault. The factor is 4
  * because `durationMs` is a mean, and a link's random downtime averages a quarter of the maximum.
  */
 export function longestFaultMsOf({ faults }: Scenario): number {
