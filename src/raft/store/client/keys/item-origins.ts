@@ -61,8 +61,9 @@ function convertedPaths(before: readonly Leaves[], after: readonly Leaves[]): Se
 function leavesOf(value: unknown, path = '', leaves: Leaves = new Map()): Leaves {
   if (isPlainObject(value)) {
     for (const [name, part] of Object.entries(value)) leavesOf(part, `${path}.${name}`, leaves)
-  } else if (Array.isArray(value)) leaves.set(path, value.filter(isLeaf).map(textOf).join())
-  else if (isLeaf(value)) leaves.set(path, textOf(value))
+  } else if (Array.isArray(value) && value.some(isLeaf)) {
+    leaves.set(path, value.filter(isLeaf).map(textOf).join())
+  } else if (isLeaf(value)) leaves.set(path, textOf(value))
   return leaves
 }
 

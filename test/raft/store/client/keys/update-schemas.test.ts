@@ -149,6 +149,13 @@ describe.each(UPDATES)('%s', (call, update) => {
       [{ path: [1], added: 'a' }, { path: [2], added: 'b' }],
     ],
     [
+      'it stays beside an empty default if the schema filters out an item with that list',
+      z.array(Counter.extend({ rows: z.array(Counter).default([]) })).transform((list) => list.filter((one) => one.n === 1)),
+      [{ n: 1, added: 'a' }, { n: 2, rows: [{ n: 0 }] }],
+      same,
+      [{ n: 1, rows: [], added: 'a' }],
+    ],
+    [
       'it stays in the items of a union',
       z.array(z.union([z.object({ type: z.literal('a'), n }), z.object({ type: z.literal('b'), name: z.string().trim() })])),
       [{ type: 'a', n: 1 }, { type: 'b', name: ' b', n: 2 }],
