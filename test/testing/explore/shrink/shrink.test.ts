@@ -1,9 +1,10 @@
 /** What is left of a failure after shrinking. */
 import { describe, expect, it } from 'vitest'
-import { filter, map, skip, take, timer } from 'rxjs'
+import { NEVER, filter, map, skip, take, timer } from 'rxjs'
 import type { Scenario } from '../../../../src/testing/explore/scenario.ts'
 import { outputs } from '../../../scenarios/planted/outputs.ts'
 import { type Plan, parsePlan, renderPlan } from '../../../../src/testing/explore/shared/plan.ts'
+import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
 import { planRun } from '../../../../src/testing/explore/run/run-plan.ts'
 import { runPlan } from '../run-plan.ts'
 import { finish, finishNow } from '../../../../src/testing/explore/shared/runs.ts'
@@ -211,4 +212,21 @@ describe('shrinking an async failure', () => {
     const { untilMs, healedMs = NaN, faults } = parsePlan(line)
     expect([faults.length, untilMs - healedMs]).toEqual([2, 500])
   })
+})
+
+it('stops soon after its first plan if that has taken long to shrink', { tags: 'slow' }, () => {
+  const scenario: Scenario = {
+    peers: 2,
+    untilMs: 10_000,
+    protocol: () => NEVER,
+    faults: { kinds: ['crash'], everyMs: 100, durationMs: 50 },
+    checks: (world) =>
+      world.check('under 16 crashes', (trace) => trace.pipe(filter(({ type }) => type === 'crashed'), skip(15), map(() => 'too many'))),
+  }
+  const plan = generatePlan(scenario, 1)
+  const { violation } = runPlan(scenario, plan, { keepTrace: true })
+  const { runs, plan: shrunk } = finishNow(shrink(scenario, plan, violation!))
+  expect(shrunk.faults.length).toBeLessThanOrEqual(32)
+  // Each further plan, and each further hundred idle mutations, would add about 100 runs.
+  expect(runs).toBeLessThan(760)
 })
