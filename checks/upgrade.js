@@ -5,6 +5,7 @@ import { readOptions } from '../harness/options.js'
 import { KEEP, runCheck } from './steps.js'
 import { upgradeInstancesOnNats } from './upgrade/full-stop.js'
 import { upgradeJoinedCluster } from './upgrade/joined-cluster.js'
+import { upgradeNestQueues } from './upgrade/nest-queues.js'
 import { meetOlderNodes } from './upgrade/older-peer.js'
 import { checkPrograms } from './upgrade/programs.js'
 import { PREVIOUS_RELEASE, THIS_BUILD, buildRelease } from './upgrade/releases.js'
@@ -110,6 +111,7 @@ const UPGRADES = {
   rollback: withStore(upgradeAndReturn, restoreIntoMixedGroup),
   'joined-zeromq': (_, release) => upgradeJoinedCluster(release, 'tcp'),
   'joined-tls': (_, release) => upgradeJoinedCluster(release, 'tls'),
+  'nest-queues': (_, release) => upgradeNestQueues(release),
 }
 
 /** A cluster spends much of its time waiting for elections and paced writes. */
@@ -127,6 +129,7 @@ expiring keys that it leaves out.
 This runs on ZeroMQ, TLS and NATS. No process may report a malformed packet or message, or an older
 release. On ZeroMQ and TLS, every pair of replicas also exchanges requests, refusals, streams, topics,
 retained maps, presence and NestJS calls. On NATS, they exchange envelopes and requests by pid.
+Events for a NestJS handler with its own queue are routed as in the release, until both ends are upgraded.
 
 A cluster of joinCluster is also replaced and rolled back: one instance at a time on ZeroMQ and TLS,
 and with a full stop on NATS. No call may fail, and its job may never run twice.

@@ -1,7 +1,7 @@
 /** A server that limits its message handlers. */
 import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
-import { NEVER, type Observable, firstValueFrom, timer } from 'rxjs'
+import { NEVER, type Observable, firstValueFrom, startWith, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 
 /** Subscribes to a call. Its `end` is "open", "complete" or the code of its error. */
@@ -23,7 +23,7 @@ function open(world: AsyncWorld) {
   const started: unknown[] = []
   const server = world.as(1, (node) => new ClusterServer({ node, service: 'users', concurrency: 2 }))
   server.addHandler('sleep', (ms) => (started.push(ms), firstValueFrom(timer(ms))))
-  server.addHandler('follow', async () => NEVER)
+  server.addHandler('follow', async () => NEVER.pipe(startWith(0)))
   server.addHandler('event', async (value) => void started.push(value), true)
   world.as(1, () => server.listen(() => undefined))
   const client = world.as(2, (node) => new ClusterClient({ node, service: 'users', timeoutMs: 1_000 }))

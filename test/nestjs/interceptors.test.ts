@@ -5,7 +5,7 @@ import * as contexts from '@nestjs/microservices/context/rpc-context-creator.js'
 import { memoryTransport, openNode } from 'rx-cluster'
 import { ClusterClient, type ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
 import { NEVER, Subject, firstValueFrom, fromEvent, tap, timer } from 'rxjs'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { start } from './applications.ts'
 
 const steps: string[] = []
@@ -46,24 +46,25 @@ class Orders {
   }
 }
 
-async function stepsOfCancelled(pattern: string, decoupled?: boolean) {
+async function stepsOfCancelled(pattern: string, gracePeriod?: number) {
   const transport = memoryTransport({ microtask: queueMicrotask })
   const node = openNode({ peers: [{ pid: 1, endpoint: 'inproc://orders' }] }, 1, { transport })
   onTestFinished(() => node.close())
-  const strategy = new ClusterServer({ node, service: 'orders' })
+  const strategy = new ClusterServer({ node, service: 'orders', gracePeriod })
   const app = await start({ controllers: [Orders] }, { strategy })
-  const call = new ClusterClient({ node, service: 'orders', decoupled }).send(pattern, 0).subscribe()
+  const call = new ClusterClient({ node, service: 'orders' }).send(pattern, 0).subscribe()
   await firstValueFrom(started)
   call.unsubscribe()
   await app.close()
+  if (gracePeriod === 0) await vi.waitFor(() => expect(steps).not.toEqual([]), { timeout: 30_000 })
   return steps.splice(0)
 }
 
-it('lets the interceptors of a decoupled call finish, on every version of Nest', async () => {
-  expect(await stepsOfCancelled('slow', true)).toEqual(['commit'])
+it('lets the interceptors of an abandoned call finish, on every version of Nest', async () => {
+  expect(await stepsOfCancelled('slow')).toEqual(['commit'])
 })
 
-it.each(['commit', 'rollback', 'torn down'])('drains a cancelled call: %s', async (pattern) => {
+it.each(['commit', 'rollback', 'torn down'])('ends the interceptors of a call that a close cancels: %s', async (pattern) => {
   const knowsPromises = 'getHandlerObservableNotifier' in contexts
-  expect(await stepsOfCancelled(pattern)).toEqual([knowsPromises ? pattern : 'torn down'])
+  expect(await stepsOfCancelled(pattern, 0)).toEqual([knowsPromises ? pattern : 'torn down'])
 })

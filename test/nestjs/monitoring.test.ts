@@ -55,7 +55,7 @@ beforeEach(() => {
 afterEach(() => Promise.all(nodes.map((node) => node.close())))
 
 it('counts each pattern at both ends, and unknown ones together', async () => {
-  await serverOf({
+  const server = await serverOf({
     sum: () => 1,
     fail: () => throwError(() => ({ code: 'GONE' })),
     hang: () => NEVER,
@@ -78,6 +78,8 @@ it('counts each pattern at both ends, and unknown ones together', async () => {
     'request a/x': failed,
     'request a/y': failed,
   })
+  // The handler has no value yet, so it runs until the close cancels it.
+  await server.close()
   await eventually(() =>
     expect(countsOf(1)).toEqual({
       ...shared,

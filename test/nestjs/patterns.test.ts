@@ -154,14 +154,19 @@ it('emits to every matching wildcard, and sends to the most specific one', async
 })
 
 it.each([
-  ['the headers of NATS', new Map([['version', ['1', '2']]])],
-  ['a plain object', { version: '1' }],
-])('unwraps a NatsRecord with %s, in both directions', async (_, headers) => {
-  const echo: Handlers[string] = (data, context) => new NatsRecord([data, context.getHeaders().get('version')])
+  ['the headers of NATS', new Map([['version', ['1', '2']], ['other', ['x']]]), ['1', '2']],
+  ['a plain object', { version: '1', other: 'x' }, ['1']],
+])('unwraps a NatsRecord with %s, in both directions', async (_, headers, versions) => {
+  const echo: Handlers[string] = (data, context) => {
+    const got = context.getHeaders() as Map<string, string> & { values(name: string): string[] }
+    return new NatsRecord([data, got.get('version'), got.values('version'), got.values('constructor'), [...got.values()]])
+  }
   await serve(1, 'a', { messages: { echo } })
-  expect(await ask('echo', new NatsRecord(7, headers))).toEqual([7, '1'])
-  client = new ClusterClient({ node: nodes[0]!, service: 'a' })
-  expect(await ask('echo', new NatsRecord(7))).toEqual({ data: [{ data: 7 }, null] })
+  for (const options of [{}, { service: 'a' }]) {
+    client = new ClusterClient({ node: nodes[0]!, ...options })
+    expect(await ask('echo', new NatsRecord(7, headers))).toEqual([7, '1', versions, [], ['1', 'x']])
+    expect(await ask('echo', new NatsRecord(7))).toEqual([7, null, [], [], []])
+  }
 })
 
 it('skips the instances that lack a pattern during a deploy', async () => {

@@ -72,7 +72,7 @@ const indexes = (length: number) => Array.from({ length }, (_, index) => index)
 
 describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
   const open = () => recipeCluster(state as Exclude<typeof state, 'plain'>, 'a', 'note')
-  /** For what `decoupled` changes on purpose: its `emit` is no receipt, and its caller cancels no pending handler. */
+  /** For what `decoupled` changes on purpose: its `emit` is no receipt. */
   const itIfPlain = (title: string, body: () => Promise<void>) => state === 'plain' && it(title, body)
   let prepared: NonNullable<typeof recipe>[] = []
 
@@ -130,7 +130,8 @@ describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
     const client = clientOf({ timeoutMs: 1 })
     for (let index = 0; index < 2_100; index++) client.emit('note', index)
     await client.close()
-    expect([logged.length, nodes[0]!.stats().flow?.streamsFailed]).toEqual([2_100, 2_048])
+    const counts = logged.map((line) => Number(/^(\d+) events/.exec(line)?.[1] ?? 1))
+    expect([counts, nodes[0]!.stats().flow?.streamsFailed]).toEqual([[1, 9, 90, 900, 1_100], 2_048])
   })
 
   it('runs 1,000 handlers of a burst at once, and all 20,000 in order', async () => {
@@ -321,7 +322,7 @@ describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
     ])
   })
 
-  itIfPlain('cancels an Observable, and a handler whose promise is pending', async () => {
+  it('cancels an Observable after its first value, also one that a pending handler returns later', async () => {
     const seen: string[] = []
     const server = await serverOf(1, {
       stream: () =>
@@ -329,10 +330,10 @@ describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
           startWith(1),
           finalize(() => seen.push('torn down')),
         ),
-      pending: async (_, context) => {
+      pending: async () => {
         call.unsubscribe()
-        await new Promise((resolve) => context.getSignal().addEventListener('abort', resolve))
-        return defer(async () => seen.push('subscribed'))
+        await ask('stream')
+        return defer(() => (seen.push('subscribed'), NEVER.pipe(startWith(1))))
       },
     })
     // Nest 10 has no setter for its hooks.
@@ -340,7 +341,7 @@ describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
     else server.setOnProcessingEndHook(() => seen.push('ended'))
     await ask('stream')
     const call = clientOf().send('pending', 0).subscribe()
-    await eventually(() => expect(seen.toSorted()).toEqual(['ended', 'ended', 'torn down']))
+    await eventually(() => expect(seen.toSorted()).toEqual(['ended', 'ended', 'ended', 'subscribed', 'torn down', 'torn down']))
   })
 
   it.each(['send', 'emit'] as const)('drains a running %s, and can listen again', async (method) => {

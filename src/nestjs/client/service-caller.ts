@@ -1,8 +1,20 @@
 /** Sends the calls of one client to one service. */
 import type { ReadPacket, WritePacket } from '@nestjs/microservices'
-import { type Observable, lastValueFrom, of, takeUntil, throwIfEmpty, timer } from 'rxjs'
+import {
+  type Observable,
+  Subscription,
+  filter,
+  lastValueFrom,
+  merge,
+  of,
+  onErrorResumeNextWith,
+  takeUntil,
+  throwIfEmpty,
+  timer,
+} from 'rxjs'
 import { ChurnSet } from '../../common/base/churn-map.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
 import { type StartCall, traceCall } from '../../common/handlers/trace-calls.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
 import { type ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
@@ -21,18 +33,21 @@ import { notSent } from '../../services/flow/streams/calling/router.ts'
 import { GRACE_MS } from '../../services/flow/tuning.ts'
 import { type CallOf, EventBatches } from '../shared/event-batches.ts'
 import { type Attempts, EventWindow } from '../shared/event-window.ts'
+import type { FailureLog } from '../shared/failure-log.ts'
 import { usersOf } from '../shared/node-users.ts'
 import { PatternMeters } from '../shared/pattern-meters.ts'
+import type { Routes } from '../shared/routes.ts'
 import { callerError, endsWithError, replyReader } from '../shared/replies.ts'
 import {
-  type Packet,
   type Service,
   type Timing,
   callSetup,
   defineService,
+  failAtOtherQueue,
 } from '../shared/service.ts'
 import { DecoupledEvents } from './decoupled-events.ts'
 import { LateRequests } from './late-requests.ts'
+import { EVENT, REQUEST, bodyOf, forQueue, textOf } from './packets.ts'
 import { ParkedEvents, type ParkingClient, mayHaveTaken } from './parked-events.ts'
 
 /** The default of the option `timeoutMs`. */
@@ -49,27 +64,34 @@ export interface CallerOptions {
   readonly graceMs?: number | undefined
 }
 
-/** The fields of a packet that say how to handle it. */
-export type Kind = Pick<Packet, 'isEvent' | 'isDecoupled'>
-/** The packet flags of an event. */
-export const EVENT: Kind = { isEvent: true }
+/** What the callers of one `ClusterClient` share. */
+export interface Client {
+  readonly parking: ParkingClient
+  readonly failures: FailureLog
+  /** Converts a pattern to the string under which Nest registers its handler. */
+  readonly normalize: (pattern: ReadPacket['pattern']) => string
+}
 
 /** A request or an event that is ready to be sent. */
 export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
   readonly pattern: string
+  /** The pattern as its servers announce it. */
+  readonly route: string
   /** The pattern that the application passed, if the client has no `service` option. */
   readonly subject: string | undefined
   /** The JSON of its `Packet`. */
   readonly text: string
-  /** Set for an event that is decoupled, or may be held back for a stalled instance. */
+  /** Set for an event. */
   readonly attempts?: Attempts | undefined
 }
 
 /** Balances requests and events over the instances of a service. */
 export class ServiceCaller {
-  readonly #parked: ParkedEvents | undefined
+  readonly #parked: ParkedEvents
   readonly decoupled: DecoupledEvents | undefined
   readonly #options: CallerOptions
+  readonly #client: Client
+  readonly #flow: Flow
   readonly #name: string
   readonly #service: Service
   readonly #meters: PatternMeters
@@ -80,26 +102,26 @@ export class ServiceCaller {
   readonly #late = new LateRequests()
   readonly #events = new EventWindow()
   readonly #batches: EventBatches | undefined
-  #usedFlow: Flow | undefined
+  /** Resolves when the first events may leave: see `#afterSync`. */
   #synced: Promise<void> | undefined
   /**
-   * The number of fan-out events that await `#synced`. Once it is back at 0, events skip the
-   * `await`, so that a later request cannot overtake them.
+   * The number of calls that await `#synced`. Once it is back at 0, events skip the `await`, so
+   * that a later request cannot overtake them.
    */
   #unsynced = 0
 
-  constructor(options: CallerOptions, service: string, parking?: ParkingClient) {
-    const { node, timeoutMs = TIMEOUT_MS, graceMs = 0 } = options
+  constructor(options: CallerOptions, service: string, client: Client) {
+    const { node, timeoutMs = TIMEOUT_MS, graceMs = GRACE_MS } = options
     this.#options = options
+    this.#client = client
+    this.#flow = flowOf('ClusterClient', node)
     this.#name = service
     this.#service = defineService(service)
     this.#meters = new PatternMeters(node, 'caller', service)
     this.#timing = { timeoutMs, graceMs }
     this.#eventTiming = this.#timing
-    if (parking !== undefined) {
-      const from = `${this.#flow.mesh.incarnation}-${++usersOf(node).senders}`
-      this.#parked = new ParkedEvents(this.#flow, service, from, this.#events, parking)
-    }
+    const from = `${this.#flow.mesh.incarnation}-${++usersOf(node).senders}`
+    this.#parked = new ParkedEvents(this.#flow, service, from, this.#events, client.parking)
     if (options.decoupled !== true) return
     this.decoupled = new DecoupledEvents(node, service, this.#events, this.#parked)
     this.#batches = new EventBatches(this.#flow.mesh.environment)
@@ -116,7 +138,23 @@ export class ServiceCaller {
    * @returns a function that cancels it
    */
   send(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
-    return this.sendText(outgoingOf(packet, requestKindOf(this.#options)), callback)
+    const request = this.#outgoingOf(packet, REQUEST)
+    if (this.#unsynced === 0 || this.#options.fanOut === true)
+      return this.sendText(request, callback)
+    // Wait behind the first events, so that the request does not overtake them.
+    const { timeoutMs } = this.#timing
+    const endMs = defaultScheduler.now() + timeoutMs
+    const call = new Subscription()
+    const start = (): void => {
+      if (held.closed) return
+      held.unsubscribe()
+      const leftMs = Math.max(0, Math.round(endMs - defaultScheduler.now()))
+      call.add(this.sendText(request, callback, leftMs))
+    }
+    const held = defaultScheduler.schedule(start, timeoutMs)
+    call.add(held)
+    void this.#afterSync(false, start)
+    return () => call.unsubscribe()
   }
 
   /**
@@ -124,7 +162,7 @@ export class ServiceCaller {
    * an instance.
    */
   emit(packet: ReadPacket): Promise<void> {
-    return this.emitText(outgoingOf(packet, EVENT), false)
+    return this.emitText(this.#outgoingOf(packet, EVENT), false)
   }
 
   /** A list of just this caller, to match `PatternCaller.all`. */
@@ -140,7 +178,8 @@ export class ServiceCaller {
   /** Fails the running requests, and drops the parked events. */
   close(err: ClusterError): void {
     for (const callback of this.#calls) callback({ err, isDisposed: true })
-    this.#parked?.close(err)
+    this.#parked.close(err)
+    if (this.#unsynced === 0) this.#synced = undefined
   }
 
   /** @param timeoutMs what is left of the timeout, if the request has already waited */
@@ -194,30 +233,88 @@ export class ServiceCaller {
       return Promise.reject(this.#naming(refusal, event))
     }
     const send = (startMs: number): Promise<void> =>
-      isToAll
-        ? counted(this.#fanOut(event.text), meter, startMs)
-        : this.#emitToOne(event, meter, startMs)
+      this.#mustSync(isToAll)
+        ? this.#afterSync(isToAll, () => this.#dispatch(event, isToAll, meter, startMs))
+        : this.#dispatch(event, isToAll, meter, startMs)
     if (this.decoupled) return this.decoupled.add(event.text, meter, send)
     return send(meter.start()).catch((error: unknown) => Promise.reject(this.#naming(error, event)))
   }
 
-  #emitToOne(event: Outgoing, meter: CallMeter, startMs: number): Promise<void> {
-    const { pattern, subject, avoids } = event
-    if (!this.#parked && !this.decoupled)
-      return counted(
-        this.#events.send(this.#call(event, this.#timing, meter), meter),
-        meter,
-        startMs,
-      )
-    const own: CallOf = (text, attempts) =>
-      this.#call({ pattern, subject, text, avoids, attempts }, this.#eventTiming, meter)
-    const callOf = this.#batches?.sharing(pattern, own) ?? own
-    if (this.#parked) {
-      const routed = subject === undefined ? { pattern: undefined, text: event.text } : event
-      return this.#parked.send(routed, meter, startMs, callOf)
+  #outgoingOf(packet: ReadPacket, kind: typeof EVENT): Outgoing {
+    const given: unknown = packet.pattern
+    const pattern = typeof given === 'string' ? given : JSON.stringify(given)
+    const route = pattern === given || kind === REQUEST ? pattern : this.#client.normalize(given)
+    const text = textOf(pattern, bodyOf(undefined, packet, kind))
+    return { pattern, route, subject: undefined, text, avoids: undefined }
+  }
+
+  /** Whether some instance has announced its patterns and queues. */
+  get #isAnnounced(): boolean {
+    return this.#client.parking.watch.forEvents?.ownersOf(this.#name, undefined) !== undefined
+  }
+
+  #mustSync(isToAll: boolean): boolean {
+    return this.#unsynced > 0 || (this.#synced === undefined && (isToAll || !this.#isAnnounced))
+  }
+
+  /**
+   * Holds the first events back, because a node that has just started knows neither the handlers'
+   * queues, nor the listeners that a fan-out event must reach.
+   */
+  async #afterSync<T>(isToAll: boolean, send: () => T | Promise<T>): Promise<T> {
+    this.#unsynced++
+    await (this.#synced ??= this.#sync(isToAll))
+    this.#unsynced--
+    return send()
+  }
+
+  #sync(isToAll: boolean): Promise<void> {
+    const { changes } = this.#client.parking.watch
+    const announced = changes.pipe(filter(() => !isToAll && this.#isAnnounced))
+    const enough = merge(announced, timer(this.#eventTiming.timeoutMs, defaultScheduler))
+    // The only error is that the node has closed, with which each event then fails by itself.
+    return promiseOf(synced(this.#options.node).pipe(takeUntil(enough), onErrorResumeNextWith()))
+  }
+
+  /** Sends an event to one instance of each queue, or else to all instances or to one. */
+  #dispatch(event: Outgoing, isToAll: boolean, meter: CallMeter, startMs: number): Promise<void> {
+    const { watch } = this.#client.parking
+    const routes = watch.forEvents
+    const queues = routes?.queuesOf(this.#name, event.route)
+    if (queues === undefined) {
+      if (isToAll) return counted(this.#fanOut(event.text), meter, startMs)
+      const needed = event.subject === undefined ? undefined : event.route
+      return this.#emitToOne(event, needed, meter, startMs)
     }
-    const attempts = { provider: undefined, latest: undefined }
-    return counted(this.#events.send(callOf(event.text, attempts), meter, attempts), meter, startMs)
+    const copies = queues
+      .filter((key) => event.subject === undefined || routes?.isFirstInQueue(this.#name, key))
+      .map((key, index) => {
+        const avoids = (): ReturnType<Routes['lacking']> => watch.current?.lacking(this.#name, key)
+        const copy = { ...event, route: key, text: forQueue(event.text, key), avoids }
+        return this.#emitToOne(copy, key, meter, index === 0 ? startMs : meter.start())
+      })
+    if (copies.length === 0) meter.cancel(startMs)
+    return copies.length === 1 ? (copies[0] as Promise<void>) : whenAll(copies, this.#client)
+  }
+
+  /** @param needed the pattern or queue's key that the instance must have announced */
+  #emitToOne(
+    event: Outgoing,
+    needed: string | undefined,
+    meter: CallMeter,
+    startMs: number,
+  ): Promise<void> {
+    const { pattern, route, subject, avoids } = event
+    const own: CallOf = (text, attempts) => {
+      const call = this.#call(
+        { pattern, route, subject, text, avoids, attempts },
+        this.#eventTiming,
+        meter,
+      )
+      return needed === undefined || needed === pattern ? call : failAtOtherQueue(call)
+    }
+    const callOf = this.#batches?.sharing(route, own) ?? own
+    return this.#parked.send({ pattern: needed, text: event.text }, meter, startMs, callOf)
   }
 
   /**
@@ -227,7 +324,7 @@ export class ServiceCaller {
     const { pid, codec, limits } = this.#flow.mesh
     if (this.#flow.isEnded) return closedForGood(`node ${pid} was closed`)
     if (text.length * BYTES_PER_CHARACTER <= limits.maxMessageBytes) return undefined
-    const cell = codec.tryEncode(this.#parked?.numbered(text) ?? text, limits)
+    const cell = codec.tryEncode(this.#parked.numbered(text), limits)
     return 'reason' in cell ? notSent('an event', cell.reason, cell.detail) : undefined
   }
 
@@ -248,10 +345,6 @@ export class ServiceCaller {
     )
   }
 
-  get #flow(): Flow {
-    return (this.#usedFlow ??= flowOf('ClusterClient', this.#options.node))
-  }
-
   /**
    * @param onTraced receives a function that fails the span, because a handler's exception arrives
    *   as a value
@@ -263,7 +356,7 @@ export class ServiceCaller {
     history?: History,
     onTraced?: (fail: FailOperation | undefined) => void,
   ): Observable<string> {
-    const { node, timeoutMs, decoupled = false } = this.#options
+    const { node, timeoutMs } = this.#options
     const request = {
       target: this.#target,
       name: this.#service.stream.name,
@@ -281,9 +374,9 @@ export class ServiceCaller {
         // Give the provider a grace period. Otherwise an instance that wakes from a stall without a
         // connection would abort some events, but run later ones.
         providerGraceMs: attempts && Math.max(GRACE_MS, timing.graceMs),
-        // With the default timeout, or for a decoupled event, keep waiting for the chosen instance:
+        // With the default timeout, or for an event, keep waiting for the chosen instance:
         // a handler that blocks its event loop cannot accept the call, and may take any time.
-        outlastsTimeout: timeoutMs === undefined || (decoupled && meter.kind === 'event'),
+        outlastsTimeout: timeoutMs === undefined || meter.kind === 'event',
         isSheddable: timeoutMs !== undefined && meter.kind === 'request',
         isFailure: endsWithError,
         // A span must end in its own async context.
@@ -304,14 +397,6 @@ export class ServiceCaller {
 
   async #fanOut(text: string): Promise<void> {
     const { node } = this.#options
-    // Wait for the peers' listeners first: a node that has just started knows none.
-    if (this.#synced === undefined || this.#unsynced > 0) {
-      this.#unsynced++
-      await (this.#synced ??= promiseOf(
-        synced(node).pipe(takeUntil(timer(this.#timing.timeoutMs, defaultScheduler))),
-      ))
-      this.#unsynced--
-    }
     const closed = (): Error => closedForGood(`node ${node.pid} was closed`)
     await lastValueFrom(
       of(text).pipe(publish(node, this.#service.topic, 'event'), throwIfEmpty(closed)),
@@ -319,9 +404,12 @@ export class ServiceCaller {
   }
 }
 
-/** Returns the packet flags for a client's requests. */
-export function requestKindOf({ decoupled }: CallerOptions): Kind {
-  return { isDecoupled: decoupled || undefined }
+/** Waits for all events. Rejects with the first error, which the client logs, and logs the rest. */
+export async function whenAll(events: readonly Promise<void>[], client: Client): Promise<void> {
+  const results = await Promise.allSettled(events)
+  const [failure, ...others] = results.filter((one) => one.status === 'rejected')
+  for (const { reason } of others) client.failures.add(messageOf(reason))
+  if (failure !== undefined) throw failure.reason
 }
 
 /**
@@ -340,13 +428,4 @@ async function counted(sent: Promise<void>, meter: CallMeter, startMs: number): 
     throw error
   }
   meter.succeed(startMs)
-}
-
-function outgoingOf(
-  { pattern: given, data, metadata }: ReadPacket,
-  { isEvent, isDecoupled }: Kind,
-): Outgoing {
-  const pattern = typeof given === 'string' ? given : JSON.stringify(given)
-  const text = JSON.stringify({ pattern, data, metadata, isEvent, isDecoupled } satisfies Packet)
-  return { pattern, subject: undefined, text, avoids: undefined }
 }

@@ -70,11 +70,12 @@ export function handOverEvents(
 
 /**
  * Returns whether an event may be handed over to another instance. An event that was routed by its
- * pattern must stay here while some instance lacks that pattern, as during a deploy.
+ * pattern or queue must stay here while some instance lacks that, as during a deploy.
  */
 export function suitsAllInstances(watch: RouteWatch, service: string, text: string): boolean {
-  const { pattern, subject } = parsePacket(text) as Packet
-  if (subject === undefined) return true
+  const { pattern, subject, queue } = parsePacket(text) as Packet
+  if (subject === undefined && queue === undefined) return true
   watch.follow()
-  return watch.current !== undefined && watch.current.lacking(service, pattern) === undefined
+  const { current } = watch
+  return current !== undefined && current.lacking(service, queue ?? pattern) === undefined
 }

@@ -1,6 +1,6 @@
 /**
- * Lets a decoupled request's handler run until its first value even if its caller has unsubscribed,
- * as on a broker.
+ * Lets a request's handler run until its first value even if its caller has unsubscribed. Nest's
+ * own transports never cancel a handler, so applications do not expect work to end half done.
  */
 import { type Observable, Subscription, merge, timer } from 'rxjs'
 import { CallContext } from '../../common/handlers/handler-context.ts'
@@ -14,7 +14,7 @@ import type { Results } from '../shared/replies.ts'
 const UNANSWERED_MS = 60_000
 
 /** Forwards a handler's results, and decides when to cancel the handler. */
-export class DecoupledCall implements Results {
+export class RunningRequest implements Results {
   readonly context: CallContext = new CallContext()
   /** Unsubscribing cancels the handler, unless it has ended. */
   readonly lifetime: Subscription = new Subscription(() => {

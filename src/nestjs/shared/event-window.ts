@@ -1,7 +1,6 @@
 /** Limits the events in flight, so that the end of a long burst does not time out while it waits. */
 import type { Observable, Observer, Unsubscribable } from 'rxjs'
 import { ChurnSet } from '../../common/base/churn-map.ts'
-import { promiseOf } from '../../common/base/promise-of.ts'
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { CallMeter } from '../../services/flow/call-meters.ts'
@@ -32,7 +31,7 @@ export interface Sending {
   readonly call: Observable<unknown>
   readonly meter: CallMeter
   readonly sender: Pick<Observer<never>, 'complete' | 'error'>
-  readonly attempts: Attempts | undefined
+  readonly attempts: Attempts
   /** The current call, or the timer before a retry. */
   attempt?: Unsubscribable
 }
@@ -47,22 +46,14 @@ export class EventWindow {
     return this.#inFlight.size === 0
   }
 
-  /**
-   * Returns the instances with an unconfirmed call that `matches`. Covers only events with
-   * `attempts`.
-   */
+  /** Returns the instances with an unconfirmed call that `matches`. */
   takers(matches: (call: Call) => boolean): ReadonlySet<Pid> {
     const pids = new Set<Pid>()
     for (const { attempts } of this.#inFlight) {
-      const call = attempts?.latest
+      const call = attempts.latest
       if (call?.takenBy !== undefined && matches(call)) pids.add(call.takenBy.pid)
     }
     return pids
-  }
-
-  /** Subscribes to `call` once the window has room, and settles with its outcome. */
-  send(call: Observable<unknown>, meter: CallMeter, attempts?: Attempts): Promise<void> {
-    return promiseOf({ subscribe: (sender) => this.add({ call, meter, sender, attempts }) })
   }
 
   /** Cancels and returns the events for which `takes` is true, without notifying their senders. */

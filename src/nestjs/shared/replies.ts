@@ -27,21 +27,12 @@ export interface Results extends Observer<unknown> {
 export class ReplyWriter implements Results {
   readonly #batches: Observer<string>
   readonly #onUnwritable: (error: unknown) => void
-  readonly #unwrapsRecords: boolean
   #items = ''
   #endsWithUndefined = false
   #isScheduled = false
 
-  /**
-   * @param onUnwritable receives the error if a value cannot be serialized
-   * @param unwrapsRecords whether to send only the data of a `NatsRecord`, as on NATS
-   */
-  constructor(
-    batches: Observer<string>,
-    onUnwritable: (error: unknown) => void,
-    unwrapsRecords: boolean,
-  ) {
-    this.#unwrapsRecords = unwrapsRecords
+  /** @param onUnwritable receives the error if a value cannot be serialized */
+  constructor(batches: Observer<string>, onUnwritable: (error: unknown) => void) {
     this.#batches = batches
     this.#onUnwritable = onUnwritable
   }
@@ -72,8 +63,7 @@ export class ReplyWriter implements Results {
   }
 
   #add(value: unknown): void {
-    const isRecord = this.#unwrapsRecords && value instanceof NatsRecord
-    const json = this.#stringify(isRecord ? value.data : value)
+    const json = this.#stringify(value instanceof NatsRecord ? value.data : value)
     if (this.#items.length + json.length > BATCH_LENGTH) this.#flush()
     this.#items += `[${json}],`
     this.#endsWithUndefined = json === ''

@@ -3,6 +3,7 @@
  * is answered at once. Payloads are JSON, so they are converted exactly as over Nest's TCP
  * transport.
  */
+import { type MonoTypeOperatorFunction, tap } from 'rxjs'
 import { isObject } from '../../common/base/fields.ts'
 import { type CallMeter, NEST_PREFIX } from '../../services/flow/call-meters.ts'
 import {
@@ -16,6 +17,7 @@ import {
   type CallSetup,
   type History,
 } from '../../services/flow/streams/calling/call-setup.ts'
+import { withoutStack } from '../../services/flow/streams/calling/calls.ts'
 import { type ServiceId, serviceId } from '../../services/flow/streams/shared/service-id.ts'
 import { DEMAND, DEMAND_BYTES } from '../../services/flow/streams/stream-call.ts'
 import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
@@ -33,8 +35,12 @@ export interface Packet {
   readonly subject?: string | undefined
   readonly data?: unknown
   readonly metadata?: Record<string, string> | undefined
+  /** All values of each header that has several. `metadata` has the first. */
+  readonly repeated?: Record<string, string[]> | undefined
   readonly isEvent?: true | undefined
-  /** Set on a request whose handler may keep running if the caller unsubscribes. */
+  /** The key of the only queue that may take this event: see `queueKeysOf`. */
+  readonly queue?: string | undefined
+  /** Set on every request, or a server of 0.16.0 cancels the handler when its caller leaves. */
   readonly isDecoupled?: true | undefined
   /** Together with the sender's name `from`, identifies an event that may be resent. */
   readonly id?: number | undefined
@@ -59,6 +65,20 @@ export const PING = 'rx-cluster/ping'
 
 /** The pattern of a batch of events. Its data lists their JSON texts. */
 export const BATCH = 'rx-cluster/batch'
+
+/**
+ * The reply that refuses an event for another queue. The load balancer sends an instance such an
+ * event if the last member of that queue has just gone.
+ */
+export const OTHER_QUEUE = 'other queue'
+
+/** The error of an event that was refused with `OTHER_QUEUE`. */
+export const NO_MEMBER: Error = withoutStack('NOT_SERVED', 'its queue has no reachable instance')
+
+/** Turns the reply `OTHER_QUEUE` into the error `NO_MEMBER`. */
+export const failAtOtherQueue: MonoTypeOperatorFunction<unknown> = tap((reply) => {
+  if (reply === OTHER_QUEUE) throw NO_MEMBER
+})
 
 /** The required options of a server and a client. */
 export const SERVICE_RULES: Readonly<Record<'node' | 'service', Rule>> = {

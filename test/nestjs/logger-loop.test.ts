@@ -1,0 +1,55 @@
+/** The application's logger emits each of its entries as an event. */
+import { expect, it } from 'vitest'
+import { captureLog, clientOf, listening, simulated, upTo } from './simulated.ts'
+
+const LOOP = 200
+
+it.each([
+  ['is down', { service: 'billing' }],
+  ['is down', { service: 'billing', decoupled: true }],
+  ['has no handler', { service: 'billing' }],
+  ['is gone with the node', { service: 'billing' }],
+  ['is gone with the node', { service: 'billing', decoupled: true }],
+  ['is gone with the node', { service: 'billing', fanOut: true }],
+  ['is gone with the node', { decoupled: true }],
+  ['is twice too small', {}],
+])('the log ends if its service %s, with %j', (fault, options) =>
+  simulated(async (world) => {
+    const { client, emit } = clientOf(world, options)
+    const big = fault.includes('small') ? 'x'.repeat(17 * 2 ** 20) : ''
+    const logged = captureLog((text) => void (logged.length < (big ? 9 : LOOP) && emit('log', big + text)))
+    if (fault === 'has no handler') listening(world, 2, 'other')
+    if (big) for (const pid of [2, 3]) listening(world, pid, 'log', {}, { service: `logs ${pid}` })
+    await world.sleep(500)
+    if (fault.includes('gone')) await world.as(1, (node) => node.close())
+    void emit('log', big)
+    await world.sleep(60_000)
+    const { length } = logged
+    expect(length).toSatisfy((lines: number) => lines > 0 && lines < 5)
+    await world.sleep(60_000)
+    expect(logged).toHaveLength(length)
+    await world.as(1, () => client.close())
+    await world.sleep(60_000)
+    expect(logged.length).toBeLessThan(7)
+  }))
+
+it.each([false, true])('counts every loss of an outage by its end, and logs the next at once; decoupled: %s', (decoupled) =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const counted = () => logged.reduce((sum, line) => sum + Number(/(\d+) events?/.exec(line)?.[1] ?? 1), 0)
+    const { emit } = clientOf(world, { service: 'billing', decoupled })
+    for (const index of upTo(25)) {
+      void emit('paid', index)
+      await world.sleep(2_000)
+    }
+    await world.sleep(10_000)
+    expect(logged).toHaveLength(2)
+    const { server } = listening(world, 2, 'paid')
+    await emit('paid', 25)
+    await world.sleep(2_000)
+    expect(counted()).toBe(25)
+    await world.as(2, () => server.close())
+    void emit('paid', 26)
+    await world.sleep(10_000)
+    expect(counted()).toBe(26)
+  }))

@@ -1,0 +1,92 @@
+/** An event reaches one instance of each queue that its handlers name, as on NATS. */
+import { ClusterServer } from 'rx-cluster/nestjs'
+import { firstValueFrom, timer } from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import { captureLog, clientOf, listening, simulated, upTo } from './simulated.ts'
+
+const sorted = (...instances: { heard: unknown[] }[]) => instances.flatMap(({ heard }) => heard as number[]).toSorted((a, b) => a - b)
+const CLIENTS = [{}, { decoupled: true }, { service: 'billing' }, { service: 'billing', fanOut: true }, { service: 'billing', decoupled: true }]
+
+describe.each(CLIENTS)('a client with %j', (options) => {
+  it.each([false, true])('serves a shared queue once and an own queue each, from its first event on; fanOut: %s', (fanOut) =>
+    simulated(async (world) => {
+      const logged = captureLog()
+      const queues = ['eu', 'eu', 'us'.repeat(2_000), '']
+      const [a, b, c, d] = queues.map((queue, index) => listening(world, 2 + index, { order: 'paid', kind: 1 }, { queue }, { fanOut }))
+      const { emit } = clientOf(world, options)
+      const outcomes = await Promise.all(upTo(10).map((index) => emit({ kind: 1, order: 'paid' }, index)))
+      await world.sleep(1_000)
+      expect([sorted(a!, b!), c!.heard, d!.heard]).toEqual([upTo(10), upTo(10), upTo(10)])
+      expect([new Set(outcomes), logged]).toEqual([new Set(['ok']), []])
+    }, false))
+
+  it('keeps the events of a paused queue, and drops those of a closed one without a failure', () =>
+    simulated(async (world) => {
+      const logged = captureLog()
+      const [paused, closed, healthy] = [2, 3, 4].map((pid) => listening(world, pid, 'paid', { queue: `cache ${pid}` }))
+      const { emit } = clientOf(world, options)
+      await world.sleep(500)
+      world.pause(2)
+      const outcomes: Promise<string>[] = []
+      for (const index of upTo(40)) {
+        if (index === 4) world.as(3, () => void closed!.server.close())
+        outcomes.push(emit('paid', index))
+        await world.sleep(500)
+      }
+      world.resume(2)
+      await world.sleep(10_000)
+      expect([paused!.heard, closed!.heard, healthy!.heard]).toEqual([upTo(40), upTo(4), upTo(40)])
+      expect([new Set(await Promise.all(outcomes)), logged]).toEqual([new Set(['ok']), []])
+    }))
+})
+
+it('gives each queue of a flood its own batches', { tags: 'slow' }, () =>
+  simulated(async (world) => {
+    const instances = [2, 3].map((pid) => listening(world, pid, 'paid', { queue: `cache ${pid}` }))
+    const { emit } = clientOf(world, { decoupled: true })
+    await Promise.all(upTo(1_500).map((index) => emit('paid', index)))
+    await world.sleep(1_000)
+    expect(instances.map(({ heard }) => heard)).toEqual([upTo(1_500), upTo(1_500)])
+  }))
+
+it('runs an event once if two services share its queue, but in each if they name none', () =>
+  simulated(async (world) => {
+    const [a, b, c, d] = ['one', 'one', '', undefined].map((queue, index) => listening(world, 2 + index, 'paid', { queue }, { service: `s${index}` }))
+    const { emit } = clientOf(world, {})
+    for (const index of upTo(4)) await emit('paid', index)
+    expect([sorted(a!, b!), c!.heard, d!.heard]).toEqual([upTo(4), upTo(4), upTo(4)])
+  }))
+
+it('runs an event once while only some instances announce its queue, as in an upgrade', () =>
+  simulated(async (world) => {
+    const instances = [{ queue: 'billing' }, {}].map((extras, index) => listening(world, 2 + index, 'paid', extras))
+    const { emit } = clientOf(world, {})
+    for (const index of upTo(6)) await emit('paid', index)
+    expect(sorted(...instances)).toEqual(upTo(6))
+  }))
+
+it('hands no waiting event over to another queue at a close', () =>
+  simulated(async (world) => {
+    const other = listening(world, 3, 'paid', { queue: 'b' })
+    const handled: number[] = []
+    const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1 }))
+    server.addHandler('paid', (value) => firstValueFrom(timer(500)).then(() => handled.push(value)), true, { queue: 'a' })
+    world.as(2, () => server.listen(() => {}))
+    const { emit } = clientOf(world, { service: 'billing' })
+    await Promise.all(upTo(5).map((index) => emit('paid', index)))
+    await world.as(2, () => server.close())
+    expect([handled, other.heard]).toEqual([upTo(5), upTo(5)])
+  }))
+
+it('runs every matching pattern once, although they share a queue', () =>
+  simulated(async (world) => {
+    const runs: string[] = []
+    for (const pid of [2, 3]) {
+      const server = world.as(pid, (node) => new ClusterServer({ node, service: 'core', fanOut: true }))
+      for (const pattern of ['core.test', 'core.*']) server.addHandler(pattern, async () => void runs.push(pattern), true, { queue: 'core' })
+      world.as(pid, () => server.listen(() => {}))
+    }
+    await clientOf(world, {}).emit('core.test', 0)
+    await world.sleep(100)
+    expect(runs.toSorted()).toEqual(['core.*', 'core.test'])
+  }))
