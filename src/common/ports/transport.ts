@@ -46,6 +46,8 @@ export interface BindingHandler {
    * human-readable reason.
    */
   limited?(detail: string): void
+  /** @internal Called at most once, after `bound`, if the transport has stopped working for good. */
+  broken?(reason: string): void
   /**
    * Called once, after `close` or `failed`, when all resources are released. This is the last
    * callback.

@@ -71,6 +71,7 @@ class ReceiverHarness {
       options: { maxPartBytes: 1_000_000 },
       events,
       bound: { next: () => undefined, complete: () => undefined, error: () => undefined },
+      broken: () => undefined,
       receiverOf: () => this.driver,
     })
     this.driver = new ReceiverDriver({

@@ -1,6 +1,6 @@
 /** A wrapper around one NATS connection, which the nodes of a process share. */
 import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node'
-import { Subject } from 'rxjs'
+import { AsyncSubject, Subject } from 'rxjs'
 import { remember } from '../../../common/base/remember.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
@@ -65,6 +65,8 @@ export class Broker {
    * absent.
    */
   readonly failures = new Subject<{ readonly reason: string; readonly subject?: string }>()
+  /** Emits the reason once the connection has closed, after which it never reconnects. */
+  readonly closed = new AsyncSubject<string>()
   readonly credit = new CreditBudget()
   readonly uplink = new Uplink(() => this.flush())
   readonly dials = new Slots(DIALS_MAX)
@@ -93,6 +95,11 @@ export class Broker {
     if (connection.isClosed()) this.outage = 'the NATS connection is closed'
     else if (connection.info === undefined) this.outage = 'the NATS client is reconnecting'
     void this.#followStatus()
+    void connection.closed().then((error) => {
+      const cause = error?.message ?? this.#serverError
+      this.closed.next(`its NATS connection has closed for good${cause ? ` (${cause})` : ''}`)
+      this.closed.complete()
+    })
   }
 
   /**

@@ -76,6 +76,7 @@ export class NatsBinding implements Binding, SwitchboardBinding {
         this.#notify(() => {
           onBound()
           handler.bound(endpoint)
+          this.#listening.add(board.broker.closed.subscribe((reason) => handler.broken?.(reason)))
         }),
       (error: unknown) => {
         this.#notify(() => handler.failed(toSystemError(error)))
