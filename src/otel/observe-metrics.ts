@@ -1,5 +1,5 @@
 /** Reports a node's metrics to an OpenTelemetry meter. */
-import type { BatchObservableResult, Meter, Observable } from '@opentelemetry/api'
+import type { Attributes, BatchObservableResult, Meter, Observable } from '@opentelemetry/api'
 import { type MeasuredNode, labelsOf, metricsFor, takeSnapshot } from '../observability/metrics.ts'
 import { recordDurations } from './record-durations.ts'
 import type { Metric } from '../observability/metric.ts'
@@ -7,6 +7,9 @@ import type { Metric } from '../observability/metric.ts'
 /**
  * Creates an observable instrument for each counter and gauge. All are read from one snapshot at
  * each collection.
+ *
+ * OpenTelemetry repeats the last value of a series that is no longer reported, so a gauge's series
+ * ends with a 0.
  *
  * @returns a function that stops reporting
  */
@@ -18,20 +21,33 @@ export function observeMetrics(node: MeasuredNode, meter: Meter, peers: boolean)
       instrument: createInstrument(meter, metric),
     }))
   const ownLabels = labelsOf(node)
+  let gauges = new Map<string, readonly [Observable, Attributes]>()
+  let isStopped = false
   const observe = (result: BatchObservableResult): void => {
-    const snapshot = takeSnapshot(node)
-    for (const { metric, instrument } of instruments) {
-      for (const { labels, value } of metric.read(snapshot)) {
-        result.observe(instrument, value, { ...ownLabels, ...labels })
+    const ended = gauges
+    gauges = new Map()
+    if (isStopped) meter.removeBatchObservableCallback(observe, observables)
+    else {
+      const snapshot = takeSnapshot(node)
+      for (const { metric, instrument } of instruments) {
+        for (const { labels, value } of metric.read(snapshot)) {
+          const attributes = { ...ownLabels, ...labels }
+          result.observe(instrument, value, attributes)
+          if (metric.type === 'gauge')
+            gauges.set(metric.name + JSON.stringify(labels), [instrument, attributes])
+        }
       }
     }
+    for (const [key, [instrument, attributes]] of ended)
+      if (!gauges.has(key)) result.observe(instrument, 0, attributes)
   }
   const observables = instruments.map(({ instrument }) => instrument)
   meter.addBatchObservableCallback(observe, observables)
   const stopRecording = recordDurations(node, meter)
   return () => {
     stopRecording()
-    meter.removeBatchObservableCallback(observe, observables)
+    isStopped = true
+    if (gauges.size === 0) meter.removeBatchObservableCallback(observe, observables)
   }
 }
 

@@ -1,4 +1,5 @@
 /** The function `createAdapter`. */
+import type { Namespace } from 'socket.io'
 import * as base from 'socket.io-adapter'
 import { isPromiseLike } from '../common/base/fields.ts'
 import { A_TEXT } from '../common/handlers/service-rules.ts'
@@ -46,7 +47,8 @@ const OPTIONS = { optional: { topic: A_TEXT, missed: A_SINK, emitOnly: A_BOOLEAN
  * @param node a node, or the promise of one. Local clients work at once, and up to 32 MiB of messages
  *   wait for the promise. If it rejects, its error becomes an unhandled rejection
  * @throws ClusterError `TRANSPORT_UNAVAILABLE` if `socket.io-adapter` is too old, and
- *   `INVALID_ARGUMENT` if an option is invalid
+ *   `INVALID_ARGUMENT` if an option is invalid. A Socket.IO before 4.4 throws the former when it
+ *   gets the adapter
  */
 export function createAdapter(
   node: ClusterNode | PromiseLike<ClusterNode>,
@@ -68,8 +70,21 @@ export function createAdapter(
   else hub.connect(node)
   // Not an arrow function, because Socket.IO calls it with `new`.
   return function adapterOf(namespace) {
+    checkServer(namespace)
     return new NamespaceAdapter(namespace, hub, options.emitOnly === true)
   }
+}
+
+/**
+ * Refuses a Socket.IO that cannot deliver the adapter's packets. It exposes no version, so this
+ * looks for a method that came with 4.4.
+ */
+function checkServer(namespace: unknown): void {
+  if ((namespace as Namespace).server.attachApp !== undefined) return
+  throw new ClusterError(
+    'TRANSPORT_UNAVAILABLE',
+    'rx-cluster/socket.io needs Socket.IO 4.4 or later: run npm install socket.io@4',
+  )
 }
 
 /**

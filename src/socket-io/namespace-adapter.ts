@@ -80,12 +80,9 @@ export class NamespaceAdapter extends Base implements Member {
     return super.addAll(id, rooms)
   }
 
-  override sockets(rooms: Set<base.Room>): Promise<Set<base.SocketId>> {
-    this.#hub.warn(
-      'allSockets() of Socket.IO lists only the sockets of this server: use fetchSockets(), which ' +
-        'covers all servers, or local.fetchSockets()',
-    )
-    return super.sockets(rooms)
+  override async sockets(rooms: Set<base.Room>): Promise<Set<base.SocketId>> {
+    const sockets = (await this.fetchSockets({ rooms, except: new Set() })) as { id: string }[]
+    return new Set(sockets.map(({ id }) => id))
   }
 
   override async fetchSockets(options: Options): Promise<unknown[]> {

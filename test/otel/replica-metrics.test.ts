@@ -1,5 +1,5 @@
 /** A replica that opens after `instrument` reaches the meter. */
-import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
+import { DataPointType, MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
 import { expect, it } from 'vitest'
 import { fileStorage, openStore } from '../../src/raft.ts'
 import { createNode } from '../../src/index.ts'
@@ -22,4 +22,24 @@ it('exports the metrics of a store, with its group', async () => {
   const { metrics } = (await reader.collect()).resourceMetrics.scopeMetrics[0]!
   const found = metrics.find(({ descriptor }) => descriptor.name === 'rx_cluster.store.revision')
   expect(found?.dataPoints).toMatchObject([{ attributes: { group: 's' }, value: revision }])
+})
+
+it('sets the gauges of a closed store to 0, and all of them once it stops reporting', async () => {
+  await using files = await directory()
+  await using node = await createNode({ endpoint: 'inproc://replica-metrics' }, 1)
+  const reader = new Reader()
+  const reporting = instrument(node, { meter: new MeterProvider({ readers: [reader] }).getMeter('test') })
+  const raised = async () => {
+    const { metrics } = (await reader.collect()).resourceMetrics.scopeMetrics[0]!
+    const gauges = metrics.filter(({ dataPointType }) => dataPointType === DataPointType.GAUGE)
+    return gauges.flatMap(({ descriptor, dataPoints }) => dataPoints.flatMap(({ value, attributes }) => (value && 'group' in attributes ? descriptor.name : [])))
+  }
+  for (const group of ['closed', 'unreported']) {
+    const store = openStore(node, { group, members: [1], storage: fileStorage(`${files.path}/${group}`) })
+    await store.put('a', 1)
+    expect(await raised()).toContain('rx_cluster.store.revision')
+    if (group === 'closed') await store.close()
+    else reporting.unsubscribe()
+    expect([await raised(), await raised()]).toEqual([[], []])
+  }
 })

@@ -222,14 +222,27 @@ it('asks the other servers after the server has closed', async () => {
   expect(await countsOf([other])).toEqual([1])
 })
 
-it('warns once of allSockets, of connectionStateRecovery, and of a client of an emitter', async () => {
+it('warns once of connectionStateRecovery and of a client of an emitter', async () => {
   const recovering = await serve(0, {}, undefined, { connectionStateRecovery: {} })
   const emitter = await serve(1, { emitOnly: true })
   recovering.of('/a')
   const [client] = [await connect(recovering.port), await connect(emitter.port)]
   emitter.emit('news', 1)
   expect(await next(client, 'news')).toEqual([1])
-  for (const _ of [1, 2]) expect(await recovering.allSockets()).toEqual(new Set([client.id]))
-  const texts = [/recovers nothing.*every socket.emit goes to all nodes/, /emitOnly has a client/, /allSockets.*use fetchSockets/]
+  const texts = [/recovers nothing.*every socket.emit goes to all nodes/, /emitOnly has a client/]
   expect(ownWarnings()).toEqual(texts.map((text) => expect.stringMatching(text)))
+})
+
+it('lists the sockets of all servers in allSockets', async () => {
+  const [one, two] = [await serve(0), await serve(1)]
+  const [near, far] = [await connect(one.port), await connect(two.port)]
+  await knowEachOther(one, two)
+  expect(await one.allSockets()).toEqual(new Set([near.id, far.id]))
+  expect([await one.in(far.id!).allSockets(), ownWarnings()]).toEqual([new Set([far.id]), []])
+})
+
+it('refuses a Socket.IO before 4.4 at its start', () => {
+  class OldServer extends Server {}
+  Object.assign(OldServer.prototype, { attachApp: undefined })
+  expect(() => new OldServer({ adapter: createAdapter(nodes[0]!) })).toThrow('needs Socket.IO 4.4 or later')
 })
