@@ -17,6 +17,8 @@ export interface Diagnosis<Detail> {
   readonly pids: readonly Pid[]
   /** How long the problem has lasted, if known. */
   readonly ageMs?: number | undefined
+  /** Grows with the problem, if that can also shrink, so that its history keeps the worst text. */
+  readonly gravity?: number | undefined
   /** The key of the service that the problem concerns. */
   readonly service?: string
   readonly detail: Detail

@@ -173,7 +173,8 @@ it('keeps past problems, and names one that comes and goes', () => {
     log.update([], atMs + 2_000)
   }
   const text = 'Blocked. This comes and goes: 3 times in 1 min.'
-  expect(log.past).toEqual([{ ...problem, text, sinceMs: 60_000, untilMs: 62_000 }])
+  const earlier = [30_000, 0].map((sinceMs) => ({ ...problem, sinceMs, untilMs: sinceMs + 2_000 }))
+  expect(log.past).toEqual([{ ...problem, text, sinceMs: 60_000, untilMs: 62_000 }, ...earlier])
 })
 
 it('names a group whose members are all down', () => {

@@ -69,12 +69,27 @@ describe('the log of problems', () => {
     expect([log.present[0]!.text, log.past]).toEqual(['Worse.', []])
   })
 
-  it('keeps the last 20 that have ended, newest first, and none that has returned', () => {
+  it('keeps the last 100 that have ended, newest first, also one that has returned', () => {
     const log = new ProblemLog()
-    for (let at = 0; at <= 25; at++) log.update([problem(`${at}`)], at)
-    expect(log.past).toMatchObject(Array.from({ length: 20 }, (_, at) => ({ about: `${24 - at}`, sinceMs: 24 - at, untilMs: 25 - at })))
-    log.update([problem('25'), problem('24')], 26)
-    expect(log.past[0]!.about).toBe('23')
+    for (let at = 0; at <= 105; at++) log.update([problem(`${at}`)], at)
+    expect(log.past).toMatchObject(Array.from({ length: 100 }, (_, at) => ({ about: `${104 - at}`, sinceMs: 104 - at, untilMs: 105 - at })))
+    log.update([problem('105'), problem('104')], 106)
+    expect(log.past[0]!.about).toBe('104')
+  })
+
+  it('lets no warning that comes and goes push an error out', () => {
+    const log = new ProblemLog()
+    log.update([problem('outage')], 0)
+    for (let at = 1; at < 500; at++) log.update(at % 2 ? [problem('noise', { tone: 'warn' })] : [], at)
+    expect(log.past.at(-1)!.about).toBe('outage')
+  })
+
+  it('keeps the gravest text of each occurrence', () => {
+    const log = new ProblemLog()
+    const forms = [{ tone: 'warn', gravity: 9 }, { gravity: 1 }, { gravity: 5, text: 'Worst.' }, { gravity: 2 }, { tone: 'warn' }]
+    forms.forEach((form, at) => log.update([problem('x', form)], at))
+    log.update([], 5)
+    expect(log.past).toMatchObject([{ text: 'Worst.', tone: 'bad', sinceMs: 0, untilMs: 5 }])
   })
 
   it.each([

@@ -1,6 +1,6 @@
 /** Dead letters: totals by reason, and the latest samples. */
 import type { VNode } from 'preact'
-import { useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import type { ClusterView, DeadLetterView } from '../server/view.ts'
 import { amount, clock, sum } from '../../problems/format.ts'
 import { groupBy } from '../../problems/evidence.ts'
@@ -25,6 +25,8 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
   )
   const onToggle = (): void =>
     setHeld(document.querySelector('.letter[open]') ? letters : undefined)
+  // A filter can remove the open entry, which fires no toggle event.
+  useEffect(onToggle, [filter])
   const counts = view.nodes.flatMap(({ status }) => status?.deadCounts ?? [])
   const stalls = REASONS_OF_A_STALL.filter((one) => counts.some(({ reason }) => reason === one))
   if (counts.length + letters.length === 0) {

@@ -5,7 +5,8 @@ import type { NodeView } from '../server/view.ts'
 
 export function Downloads({ node: { pid, status } }: { readonly node: NodeView }): VNode | null {
   const [note, setNote] = useState('')
-  if (status === undefined) return null
+  const notice = note ? <span role="status">{note}</span> : null
+  if (status === undefined) return notice
   if (!status.allowsPayloads) return <span class="muted">Payloads and downloads are off</span>
   if (!status.isRecording)
     return <span class="muted">Set recordEvents to download a recording</span>
@@ -20,7 +21,7 @@ export function Downloads({ node: { pid, status } }: { readonly node: NodeView }
     <>
       <button onClick={() => start('recording', 'jsonl')}>Download recording</button>
       <button onClick={() => start('test', 'test.mjs')}>Download test</button>
-      {note && <span role="status">{note}</span>}
+      {notice}
     </>
   )
 }

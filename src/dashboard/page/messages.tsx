@@ -73,8 +73,8 @@ export function Messages({ node, source }: MessagesProps): VNode {
       note="Sampled: busy lanes show only a few"
       tools={tools}
     >
-      <div class="messages">
-        <div onKeyDown={({ key }) => key === 'Escape' && resume()}>
+      <div class="messages" onKeyDown={({ key }) => key === 'Escape' && resume()}>
+        <div>
           {problem && <p class="empty">{problem}</p>}
           {peers.slice(first, end).map((peer) => (
             <Lane

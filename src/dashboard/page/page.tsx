@@ -19,9 +19,10 @@ import { Problems } from './problems.tsx'
 import { Calls, Services } from './services.tsx'
 import { Traffic } from './traffic.tsx'
 
-const LOST =
-  'The dashboard command is not responding, so this page is out of date. If you have ' +
-  'restarted it, open the new address.'
+const LOST = 'The dashboard command is not responding, so this page is out of date.'
+const RESTARTED =
+  'The dashboard command has restarted, so this page is out of date. Open the new address that ' +
+  'it has printed.'
 
 /**
  * The page is marked as stale after this many seconds without an update. Timer ticks are counted,
@@ -42,6 +43,7 @@ function Page(): VNode {
     undefined,
   )
   const [isLost, setIsLost] = useState(false)
+  const [hasRestarted, setHasRestarted] = useState(false)
   const [attempt, setAttempt] = useState(0)
   // Remember this, so that the panels do not swap places when an idle caller drops out of the view.
   const hasHadServices = useRef(false)
@@ -56,7 +58,15 @@ function Page(): VNode {
       if (++silentSeconds > SILENT_SECONDS_MAX) setIsLost(true)
       if (silentSeconds === RECONNECT_SECONDS) setAttempt(attempt + 1)
     }, 1_000)
-    source.addEventListener('error', () => setIsLost(true))
+    source.addEventListener('error', () => {
+      setIsLost(true)
+      // A closed source has got an HTTP error, but hides its status. An old token gets 403.
+      if (source.readyState !== EventSource.CLOSED) return
+      fetch('icon.svg').then(
+        ({ status }) => setHasRestarted(status === 403),
+        () => setHasRestarted(false),
+      )
+    })
     source.addEventListener('cluster', ({ data }: MessageEvent<string>) => {
       const view = JSON.parse(data) as ClusterView
       const { length } = view.problems
@@ -70,7 +80,8 @@ function Page(): VNode {
       source.close()
     }
   }, [chosen, service, attempt])
-  if (feed === undefined) return <p class="empty">{isLost ? LOST : 'Connecting…'}</p>
+  const lost = hasRestarted ? RESTARTED : LOST
+  if (feed === undefined) return <p class="empty">{isLost ? lost : 'Connecting…'}</p>
   const { view, source } = feed
   const { nodes } = view
   const groups = groupsOf(nodes)
@@ -88,7 +99,7 @@ function Page(): VNode {
         <h1>{view.name}</h1>
         {isLost ? (
           <p role="alert" class="bad">
-            {LOST}
+            {lost}
           </p>
         ) : (
           <Summary view={view} />
@@ -102,7 +113,11 @@ function Page(): VNode {
         style={{ '--lane-label': `clamp(130px, ${8 * longest}px, 30vw)` }}
       >
         <Problems view={view} />
-        <Nodes view={view} chosen={chosen ?? view.chosen} choose={(one) => choose(`${one}`)} />
+        <Nodes
+          view={view}
+          chosen={nodes.find((one) => one.pid === chosen)?.pid ?? view.chosen}
+          choose={(one) => choose(`${one}`)}
+        />
         {groups.length > 0 && <Groups groups={groups} />}
         <div class="overview">
           <Links nodes={nodes} matrix={matrixOf(view)} />

@@ -13,6 +13,10 @@ export function Problems({
   readonly view: ClusterView
 }): VNode {
   const [, chooseService] = useChoice('service')
+  const showCalls = (service: string): void => {
+    chooseService(service)
+    document.querySelector('[aria-label^="Calls to"]')?.scrollIntoView()
+  }
   const nodesText = namingBy(useContext(HostNames))
   const silent = nodes.filter(({ status }) => status === undefined).map(({ pid }) => pid)
   const tone = problems[0]?.tone ?? (silent.length > 0 ? 'quiet' : 'good')
@@ -36,7 +40,7 @@ export function Problems({
                 <p>
                   <Words text={text} /> <span class="muted">{next}</span>
                   {service !== undefined && (
-                    <button onClick={() => chooseService(service)}>Show the calls</button>
+                    <button onClick={() => showCalls(service)}>Show the calls</button>
                   )}
                 </p>
                 <span class="muted">since {clock(sinceMs)}</span>

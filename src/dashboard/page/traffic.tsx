@@ -16,14 +16,15 @@ const CHARTS: readonly (readonly [string, Readonly<Record<string, keyof Measures
 export function Traffic({ view }: { readonly view: ClusterView }): VNode {
   const [scope, setScope] = useChoice('traffic')
   const { label } = useNames()
-  const points = scope === 'node' ? view.chosenHistory : view.history
+  const hasNode = view.nodes.some(({ pid }) => pid === view.chosen)
+  const points = hasNode && scope === 'node' ? view.chosenHistory : view.history
   const tools = ['', 'node'].map((value) => (
     <button aria-pressed={scope === value} onClick={() => setScope(value)}>
       {value ? `Node ${label(view.chosen)}` : 'All nodes'}
     </button>
   ))
   return (
-    <Panel title="Traffic" note="On all channels" tools={tools}>
+    <Panel title="Traffic" note="On all channels" tools={hasNode && tools}>
       <div class="thirds">
         {CHARTS.map(([title, measures]) => (
           <Chart

@@ -24,6 +24,8 @@ import type { Problem } from '../../problems/problem.ts'
 import { Agreement } from '../../problems/rules/agreement.ts'
 import type { Hosts } from '../../common/ports/facilities/hosts.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
+import { watchEvents } from '../../common/runtime/watch-events.ts'
+import { LostInstances } from './lost-instances.ts'
 import { ServiceWatch } from './service-watch.ts'
 import { roundTrips, watchNode } from './watch-node.ts'
 import { watchNodes } from './watch-nodes.ts'
@@ -34,6 +36,14 @@ const DEAD_LETTERS_MAX = 50
 const RECENT_MS = 10_000
 /** How long a duplicate pid is shown after it was reported. */
 const CLAIM_MS = 60_000
+const LOST = { state: 'down', problem: 'it has ended without a close, or is cut off' } as const
+const NO_NODE: Problem = {
+  type: 'no-node',
+  tone: 'bad',
+  pids: [],
+  text: 'No node of the cluster is up.',
+  next: 'If some are running, check the network between them and the dashboard command.',
+}
 
 /** The state that all browsers share. */
 export class ClusterWatch {
@@ -56,6 +66,10 @@ export class ClusterWatch {
   readonly #groups = new Map<string, readonly Pid[]>()
   readonly #agreement: Agreement
   readonly #hosts: Hosts | undefined
+  /** Set with `joinCluster`. With a config, only an operator removes a node. */
+  readonly #lost: LostInstances | undefined
+  /** The node whose messages a page shows unless its user has chosen one. */
+  #defaultPid: Pid
   #lastId = 0
 
   constructor(client: ClusterNode) {
@@ -63,13 +77,24 @@ export class ClusterWatch {
     this.#agreement = new Agreement(hasJoined(client))
     this.#hosts = servicesOf(client)?.instance?.hosts
     this.pids = regularPids(client.peers.value).sort((a, b) => a - b)
+    this.#lost = hasJoined(client) ? new LostInstances() : undefined
+    this.#defaultPid = this.pids[0] ?? 0
   }
 
   /** Watches the nodes while subscribed, and emits every report. */
   run(): Observable<NodeView> {
     const reports = hasJoined(this.#client) ? watchMembers(this.#client) : watchNodes(this.#client)
     const ticks = interval(STATUS_MS).pipe(tap(() => this.#tick()))
-    return merge(reports.pipe(tap((node) => this.#update(node))), ticks.pipe(ignoreElements()))
+    const goodbyes = watchEvents(this.#client).pipe(
+      tap((event) => event.type === 'link' && event.goodbye && this.#lost?.closed(event.pid)),
+    )
+    const silent = merge(ticks, goodbyes).pipe(ignoreElements())
+    return merge(reports.pipe(tap((node) => this.#update(node))), silent)
+  }
+
+  /** Returns the node that a user has asked for, or a running one if that is unset or has gone. */
+  choose(wanted: Pid | undefined): Pid {
+    return wanted !== undefined && this.#nodes.has(wanted) ? wanted : this.#defaultPid
   }
 
   /**
@@ -115,11 +140,9 @@ export class ClusterWatch {
     for (const [claimed, endpoints] of status?.claims ?? []) {
       this.#claims.set(claimed, { endpoints, atMs: Date.now() })
     }
-    if (node.state === 'removed') {
-      this.#nodes.delete(pid)
-      this.#histories.delete(pid)
-      return
-    }
+    this.#lost?.note(node, Date.now())
+    if (node.state === 'removed')
+      return this.#lost ? void this.#nodes.set(pid, { pid, ...LOST }) : this.#delete(pid)
     const shown = status && {
       ...status,
       deadLetters: [],
@@ -134,8 +157,19 @@ export class ClusterWatch {
     this.#deadLetters.splice(DEAD_LETTERS_MAX)
   }
 
+  #delete(pid: Pid): void {
+    this.#nodes.delete(pid)
+    this.#histories.delete(pid)
+  }
+
   #tick(): void {
     const atMs = Date.now()
+    for (const pid of this.#lost?.takeEnded(atMs) ?? []) this.#delete(pid)
+    if (hasFailed(this.#nodes.get(this.#defaultPid)?.state ?? 'down')) {
+      const running = this.#sortedNodes().filter(({ state }) => !hasFailed(state))
+      const best = running.find(({ state }) => state === 'up') ?? running[0]
+      this.#defaultPid = best?.pid ?? this.#defaultPid
+    }
     const add = (key: Pid | 'all', measures: Measures | undefined): void => {
       const points = [...(this.#histories.get(key) ?? []), { atMs, ...measures }]
       this.#histories.set(key, points.slice(-POINTS_MAX))
@@ -158,7 +192,8 @@ export class ClusterWatch {
     for (const { name, pids } of groupsOf(nodes)) this.#groups.set(name, pids)
     const evidence = { nodes, recent: this.#recent, claims, groups: this.#groups, nowMs }
     const observer = { hosts: this.#hosts?.names(), agreement: this.#agreement }
-    return allProblems(evidence, this.#services.calls, observer)
+    const problems = allProblems(evidence, this.#services.calls, observer)
+    return nodes.every(({ state }) => hasFailed(state)) ? [NO_NODE, ...problems] : problems
   }
 }
 

@@ -1,7 +1,16 @@
 /** The HTTP routes for the page, its live data and its downloads. */
 import { readFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
-import { fromEvent, map, merge, startWith, takeUntil, toArray } from 'rxjs'
+import {
+  distinctUntilChanged,
+  fromEvent,
+  map,
+  merge,
+  startWith,
+  switchMap,
+  takeUntil,
+  toArray,
+} from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { RECORDING } from '../protocol.ts'
 import { observe } from '../../services/flow/observe.ts'
@@ -21,10 +30,7 @@ const FILES = {
   'LICENSES.txt': 'text/plain',
 }
 
-/**
- * Loads the page's files, and returns the request handler. `?node=` defaults to the lowest pid
- * known at the start.
- */
+/** Loads the page's files, and returns the request handler. */
 export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route {
   const files = new Map(
     Object.entries(FILES).map(([name, type]) => {
@@ -32,20 +38,28 @@ export function dashboardRoutes(client: ClusterNode, watch: ClusterWatch): Route
     }),
   )
   const lanes = new Map<Pid, ReturnType<typeof marblesOf>>()
+  const lanesOf = (pid: Pid): ReturnType<typeof marblesOf> => {
+    for (const known of lanes.keys()) if (!client.peers.value.has(known)) lanes.delete(known)
+    const marbles = lanes.get(pid) ?? marblesOf(client, pid)
+    lanes.set(pid, marbles)
+    return marbles
+  }
   return (path, query, response) => {
     const file = files.get(path || 'index.html')
-    const pid = Number(query.get('node') ?? watch.pids[0])
+    const wanted = query.has('node') ? Number(query.get('node')) : undefined
+    const pid = wanted ?? watch.choose(undefined)
     if (file !== undefined) {
       response.writeHead(200, { 'content-type': `${file.type}; charset=utf-8` }).end(file.body)
     } else if (!isPid(pid)) sendText(response, 404, 'There is no such node.')
     else if (path === 'events') {
-      const marbles = lanes.get(pid) ?? marblesOf(client, pid)
-      lanes.set(pid, marbles)
-      for (const known of lanes.keys()) if (!client.peers.value.has(known)) lanes.delete(known)
-      const views = watch.ticks.pipe(
+      const chosen = watch.ticks.pipe(
         startWith(undefined),
-        map(() => ['cluster', watch.view(pid, query.get('service'))] as const),
+        map(() => watch.choose(wanted)),
       )
+      const views = chosen.pipe(
+        map((one) => ['cluster', watch.view(one, query.get('service'))] as const),
+      )
+      const marbles = chosen.pipe(distinctUntilChanged(), switchMap(lanesOf))
       sendEvents(response, merge(views, marbles.pipe(map((one) => ['marbles', one] as const))))
     } else if (path === 'recording') sendRecording(client, pid, response, (text) => text)
     else if (path === 'test') sendRecording(client, pid, response, replayTest)

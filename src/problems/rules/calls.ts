@@ -20,6 +20,14 @@ export interface CallDetail {
 }
 type Found = Diagnosis<CallDetail>
 
+/** How bad each cause is on one node. Any stuck call is worse than slow ones. */
+const GRAVITIES: Readonly<Record<CallDetail['cause'], (calls: NodeCalls) => number>> = {
+  failing: ({ errors }) => sum([...errors.values()]),
+  waiting: ({ waiting }) => waiting,
+  slow: (calls) => slowCount(calls) / calls.ended,
+  stuck: ({ stuckMs }) => stuckMs,
+}
+
 /** Returns one problem per service and cause. */
 export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]>): Found[] {
   return [...services].flatMap(([service, all]) => {
@@ -32,7 +40,8 @@ export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]
       const pids = calls.map(({ pid }) => pid)
       const why = cause === 'failing' ? errorCodes(calls)[0] : cause
       const fields = { subject: service, name: first.name, cause: why, service }
-      return [{ type, tone, pids, ...fields, detail: { cause, calls } }]
+      const gravity = sum(calls.map(GRAVITIES[cause]))
+      return [{ type, tone, pids, gravity, ...fields, detail: { cause, calls } }]
     }
     if (first.side === 'caller') {
       // Ignore `REMOTE_ERROR` if the provider reports failures, since its problem is more

@@ -36,7 +36,15 @@ export function diagnoseGroups(
   return [
     ...silent.map(([group, pids]): Found => {
       const detail = { cause: 'silent', group } as const
-      return { type: 'no-leader', subject: group, cause: 'silent', tone: 'bad', pids, detail }
+      return {
+        type: 'no-leader',
+        subject: group,
+        cause: 'silent',
+        tone: 'bad',
+        pids,
+        gravity: 2,
+        detail,
+      }
     }),
     ...groups.flatMap((group) => {
       const survey = surveyOf(group, nodes)
@@ -121,7 +129,9 @@ function problemOf(finding: Finding, { name: group, pids }: Group, tone: Found['
   const { type, pid, ageMs } = finding
   const detail = { cause: 'finding', group, finding } as const
   const cause = type === 'no-leader' ? finding.detail.cause : undefined
-  if (pid === undefined) return { type, subject: group, cause, tone, pids, ageMs, detail }
+  // An outage usually ends with an election, whatever its cause was.
+  const gravity = cause === 'no-majority' ? 1 : undefined
+  if (pid === undefined) return { type, subject: group, cause, tone, pids, ageMs, gravity, detail }
   return { type, subject: `${group} ${pid}`, name: group, tone, pids: [pid], ageMs, detail }
 }
 

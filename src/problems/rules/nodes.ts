@@ -4,6 +4,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import { isSuperseded } from '../../common/model/superseded.ts'
 import type { NodeStatus } from '../../status/node-status.ts'
 import { type Evidence, type NodeReport, groupBy, hasFailed } from '../evidence.ts'
+import { sum } from '../format.ts'
 import type { Diagnosis } from '../problem.ts'
 
 /**
@@ -73,10 +74,10 @@ function absence(node: NodeReport, nodes: readonly NodeReport[]): Found | undefi
   const down = { type: 'node-down', tone: 'bad', pids: [pid], ageMs, cause: state } as const
   if (state === 'no data')
     return { ...silent, cause: 'no-data', detail: { cause: 'no-data', reason } }
-  if (state === 'unresponsive') return { ...down, detail: { cause: state } }
+  if (state === 'unresponsive') return { ...down, gravity: 0, detail: { cause: state } }
   if (state !== 'down') return undefined
   const reporters = nodes.filter((one) => stateOfLink(one, pid) === 'up').map((one) => one.pid)
-  if (reporters.length === 0) return { ...down, detail: { cause: state, reason } }
+  if (reporters.length === 0) return { ...down, gravity: 1, detail: { cause: state, reason } }
   return { ...silent, cause: 'hidden', detail: { cause: 'hidden', reason, reporters } }
 }
 
@@ -109,7 +110,9 @@ function slowConsumers(nodes: readonly NodeReport[]): Found[] {
     (status?.backlogs ?? []).map(([to, channel, count]) => ({ from, to, channel, count })),
   )
   return [...groupBy(backlogs, ({ to }) => to)].map(([to, queues]) => {
-    return { type: 'backlog', tone: 'warn', pids: [to], detail: { cause: 'backlog', queues } }
+    const gravity = sum(queues.map(({ count }) => count))
+    const detail = { cause: 'backlog', queues } as const
+    return { type: 'backlog', tone: 'warn', pids: [to], gravity, detail }
   })
 }
 
@@ -133,7 +136,8 @@ function blockedLoops(nodes: readonly NodeReport[], recent: Evidence['recent']):
     amount: Math.max(...blocked.map((one) => one.amount)),
   } as const
   const pids = blocked.map(({ pid }) => pid)
-  return [{ type: 'blocked', subject: 'event loops', name: '', tone: 'warn', pids, detail }]
+  const about = { subject: 'event loops', name: '' }
+  return [{ type: 'blocked', ...about, tone: 'warn', pids, gravity: detail.amount, detail }]
 }
 
 function riseOf(
@@ -146,7 +150,9 @@ function riseOf(
 /** Finds the counters that have risen over the recent statuses of a node. */
 function rises(pid: Pid, statuses: readonly NodeStatus[]): Found[] {
   const found = (cause: Rise, amount: number, least: number): Found[] =>
-    amount < least ? [] : [{ type: cause, tone: 'warn', pids: [pid], detail: { cause, amount } }]
+    amount < least
+      ? []
+      : [{ type: cause, tone: 'warn', pids: [pid], gravity: amount, detail: { cause, amount } }]
   return [
     ...found('slow-consumer', riseOf(statuses, 'missed'), 1),
     ...found('dead-letters', riseOf(statuses, 'lost'), 1),

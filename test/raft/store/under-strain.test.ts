@@ -1,5 +1,5 @@
 /** Large operations and poor conditions, and what the store says of them. */
-import { NEVER, from, last, mergeMap, retry, throwError } from 'rxjs'
+import { NEVER, from, interval, last, mergeMap, retry, throwError } from 'rxjs'
 import { expect, it } from 'vitest'
 import { health, metricsText } from '../../../src/index.ts'
 import { CommandWindow } from '../../../src/raft/replication/commands/command-window.ts'
@@ -149,4 +149,21 @@ it.each([
   }
   expect(window.commands).toBeGreaterThanOrEqual(least)
   expect(window.commands).toBeLessThanOrEqual(most)
+})
+
+it('does not blame the store for the pause of a client that met an outage earlier', () => {
+  withGroup({}, (group) => {
+    const { world } = group
+    const blames = () => healthOf(group, 5).problems?.some(({ type }) => type === 'member-missed') ?? false
+    group.record(5, (store) => interval(200).pipe(mergeMap((count) => store.put('a', count))))
+    world.inject('partition 5|1,2,3,4,6')
+    world.run(12_000)
+    expect(blames()).toBe(true)
+    world.heal()
+    world.run(20_000)
+    world.pause(5)
+    world.run(20_000)
+    world.resume(5)
+    expect(range(8).map(() => (world.run(1_000), blames()))).not.toContain(true)
+  })
 })

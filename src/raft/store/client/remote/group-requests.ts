@@ -59,6 +59,8 @@ const WARN_MS = 5_000
  * continents.
  */
 const FIRST_CONTACT_MS = 1_000
+/** How long after its last miss `health` reports a store that serves again. */
+const RECOVERED_MS = 10_000
 /** Error codes that mean that this member cannot answer, but another member may. */
 const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'SNAPSHOT_FAILED'])
 /** Reasons for a failed send that a retry cannot fix. */
@@ -124,6 +126,7 @@ export class GroupRequests {
   readonly #servedWrites = new Map<Pid, { readonly number: number; readonly atMs: number }>()
   #attemptCount = 0
   #firstAskMs: number | undefined
+  #missedMs = Infinity
   #founding: number | undefined
   /**
    * The page size to request. It adapts to the link's speed, so that a page arrives well within the
@@ -190,7 +193,7 @@ export class GroupRequests {
           return
         }
         if (value.type === 'propose') this.#onMissed()
-        servicesOf(this.#mailbox)?.tallies?.add('member-missed', this.#options.group)
+        this.#countMiss()
         this.#onOutage(sinceMs)
         const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
         const pause = timer(pauseMs, scheduler)
@@ -387,6 +390,19 @@ export class GroupRequests {
       probed: new Set(this.#members.all),
     }
     if (waitedMs >= ANSWER_MS / 2) this.#probe(this.#outage.probed)
+  }
+
+  /**
+   * Counts an attempt that no member served. After a time without any, the count starts again, or
+   * the misses of a stall of this process would extend an old outage.
+   */
+  #countMiss(): void {
+    const { group, scheduler } = this.#options
+    const tallies = servicesOf(this.#mailbox)?.tallies
+    const isNew = this.#outage === undefined && scheduler.now() - this.#missedMs > RECOVERED_MS
+    if (isNew) tallies?.endEpisode('member-missed', group)
+    this.#missedMs = scheduler.now()
+    tallies?.add('member-missed', group)
   }
 
   #endOutage(): void {
