@@ -49,7 +49,7 @@ if (cluster.isWorker) {
 } else {
   for (let count = 0; count < INSTANCES; count++) await start()
   const port = process.argv[2] ?? process.env['PORT'] ?? 8080
-  console.log(`Open http://127.0.0.1:${port} in several tabs.`)
+  console.log(`Open http://127.0.0.1:${port} in up to six tabs.`)
   console.log('Enter r for a rolling restart, k to kill an instance, or q to quit.')
   for await (const line of createInterface({ input: process.stdin })) {
     if (line === 'r') await restartAll()

@@ -6,7 +6,8 @@ import { Chat, visitsOf } from './room.ts'
 
 it('a late visitor gets the earlier lines at once, and then the live ones', () => {
   simulate({ peers: 2, connected: true, frameMs: 100 }, (world) => {
-    const lineOf = (text: string) => ({ room: 'lobby' as const, user: 'ann', id: text, text })
+    const ann = { room: 'lobby', user: 'ann' } as const
+    const lineOf = (text: string, at: number) => ({ ...ann, id: text, text, at })
     const lines = world.cold('-a-b------c').pipe(map(lineOf))
     world.as(1, (node) => lines.pipe(publish(node, Chat, 'lobby')).subscribe())
     const texts = (node: ClusterNode) =>

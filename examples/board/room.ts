@@ -5,10 +5,15 @@ import { z } from 'zod'
 
 const Room = z.enum(['lobby', 'help', 'random'])
 export const Visit = z.object({ room: Room, user: z.string().min(1).max(24) })
-export const Line = Visit.extend({ id: z.string().max(40), text: z.string().min(1).max(500) })
+export const Line = Visit.extend({
+  id: z.string().max(40),
+  text: z.string().min(1).max(500),
+  at: z.number(),
+})
 
 export const Chat = defineTopic({ name: 'chat', value: Line, retain: 100 })
 export const Prices = defineTopic({ name: 'prices', value: z.number(), retain: 60 })
+export const Probes = defineTopic({ name: 'probes', value: z.null() })
 export const Online = definePresence({ name: 'online', value: z.string() })
 
 /** Publishes a made-up price twice a second, on one node. */

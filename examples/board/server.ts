@@ -2,9 +2,10 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { joinCluster, publishOne, retainedMap } from 'rx-cluster'
-import { type Observable, ReplaySubject, fromEvent, merge, startWith, takeUntil } from 'rxjs'
-import { Chat, Line, Prices, Visit, priceFeed, visitsOf } from './room.ts'
+import { joinCluster, listen, publishOne, retainedMap, whenPublished } from 'rx-cluster'
+import { type Observable, ReplaySubject, fromEvent, interval, map, merge } from 'rxjs'
+import { startWith, takeUntil } from 'rxjs'
+import { Chat, Line, Prices, Probes, Visit, priceFeed, visitsOf } from './room.ts'
 
 const page = readFileSync(new URL('page.html', import.meta.url))
 const port = Number(process.env['CLUSTER_PORT'] ?? 7200)
@@ -43,25 +44,38 @@ function sendEvents(response: ServerResponse, events: Observable<unknown>): void
   })
 }
 
-async function postLine(request: IncomingMessage, response: ServerResponse): Promise<void> {
+const knownIds = new Set<string>()
+listen(node, Chat).subscribe(({ msg }) => {
+  knownIds.add(msg.id)
+  const [oldest = ''] = knownIds
+  if (knownIds.size > 1_000) knownIds.delete(oldest)
+})
+listen(node, Probes).subscribe()
+
+async function postLines(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const bytes = Number(request.headers['content-length'] ?? Infinity)
-  if (bytes >= 4_096) {
+  if (bytes > 512 * 1024) {
     response.writeHead(413).end()
     return
   }
-  const line = Line.parse(await json(request))
-  publishOne(node, Chat, line.room, line)
-  response.writeHead(204).end()
+  const lines = Line.array().parse(await json(request))
+  for (const line of lines) if (!knownIds.has(line.id)) publishOne(node, Chat, line.room, line)
+  publishOne(node, Probes, 'lines', null)
+  const isShared = await whenPublished(node, Probes, { timeoutMs: 1_000 })
+  response.writeHead(isShared ? 204 : 202).end()
 }
 
 async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const { pathname, searchParams } = new URL(request.url ?? '/', 'http://localhost')
   if (pathname === '/events') {
     const visitor = Visit.parse(Object.fromEntries(searchParams))
-    const events = visit(visitor).pipe(startWith({ instance: node.pid }))
-    sendEvents(response, events)
+    const heartbeats = interval(1_000).pipe(
+      startWith(0),
+      map(() => ({ instance: node.pid })),
+    )
+    sendEvents(response, merge(heartbeats, visit(visitor)))
   } else if (request.method === 'POST') {
-    await postLine(request, response)
+    await postLines(request, response)
   } else {
     response.setHeader('content-type', 'text/html').end(page)
   }
@@ -72,11 +86,13 @@ const server = createServer((request, response) => {
 })
 server.listen(Number(process.argv[2] ?? process.env['PORT'] ?? 8080), '127.0.0.1')
 
-process.once('SIGTERM', async () => {
-  stopping.next()
-  // Give running requests a second to finish before the node, which they need, is closed.
-  setTimeout(() => server.closeAllConnections(), 1_000)
-  await once(server.close(), 'close')
-  await node.close()
-  process.exit()
-})
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  process.once(signal, async () => {
+    stopping.next()
+    // Give running requests time to finish before the node, which they need, is closed.
+    setTimeout(() => server.closeAllConnections(), 1_500)
+    await once(server.close(), 'close')
+    await node.close()
+    process.exit()
+  })
+}

@@ -96,7 +96,7 @@ const board = {
     page: '/',
     posting: (id) => ({
       path: '/lines',
-      body: { id: `${id}`, room: 'lobby', user: 'ann', text: `${id}` },
+      body: [{ id: `${id}`, room: 'lobby', user: 'ann', text: `${id}`, at: id }],
     }),
     idOf: ({ line }) => line?.text,
     retryMs: 500,
