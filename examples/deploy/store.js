@@ -5,10 +5,10 @@ import { serveDashboard } from 'rx-cluster/dashboard'
 import { configFile, ordinalPid } from 'rx-cluster/discovery'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 
-// Handle the signal before joining, which may take a minute. Process 1 of a container ignores a
+// Handle signals before joining, which may take a minute. Process 1 of a container ignores a
 // signal that has no handler.
 let onSignal = () => process.exit()
-process.once('SIGTERM', () => onSignal())
+for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => onSignal())
 
 const { CLUSTER_CONFIG, CLUSTER_PID, HOST, PORT = 8080 } = process.env
 // A replica owns a folder, so its pid is fixed. A pod's pid is its ordinal plus 1.
@@ -55,6 +55,7 @@ function join() {
 
 /** @param {number} exitCode */
 async function stop(exitCode) {
+  if (process.exitCode !== undefined) return
   process.exitCode = exitCode
   // Close the node first, which lets a leader transfer its leadership.
   await node.close()
@@ -67,3 +68,5 @@ async function stop(exitCode) {
 onSignal = () => stop(0)
 // Exit if the replica fails, as after a disk error, so that it is restarted. The log has the cause.
 store.replica.status.subscribe({ error: () => stop(1) })
+// Do the same if the node closes by itself, as after a pid conflict.
+node.closing.subscribe(() => stop(1))

@@ -1,4 +1,4 @@
-/** One worker of `main.ts`. At SIGTERM, it takes no more jobs, and finishes the running ones. */
+/** One worker of `main.ts`. At a signal, it takes no more jobs, and finishes the running ones. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createNode, serve } from 'rx-cluster'
 import { Render } from './render.ts'
@@ -15,5 +15,7 @@ const [pid, configJson = ''] = process.argv.slice(2)
 const node = await createNode(JSON.parse(configJson), Number(pid))
 const options = { concurrency: 4, until: node.closing }
 serve(node, Render, ({ msg: frames }, { signal }) => render(frames, signal), options).subscribe()
-process.once('SIGTERM', () => node.close().then(() => process.exit()))
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  process.once(signal, () => node.close().then(() => process.exit()))
+}
 process.send?.('ready')

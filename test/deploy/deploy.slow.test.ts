@@ -378,6 +378,18 @@ async function askOnOneConnection(instance: Instance): Promise<() => Promise<unk
   }
 }
 
+it.each(['express.js', 'fastify.js', 'store.js'])('%s exits with 1 if its node closes by itself, and with 0 at SIGINT', async (file) => {
+  const closer = new URL('close-at-signal.js', import.meta.url).href
+  for (const [signal, code] of [['SIGUSR2', 1], ['SIGINT', 0]] as const) {
+    const store = { CLUSTER_PID: '1', STORE_MEMBERS: '1', STORE_DIR: join(folder, '1') }
+    if (file === 'store.js' && code === 1) await replicaFolder(1)
+    const one = start(['node', '--import', closer, file], `${network}.156`, { ...joining, ...store, CLUSTER_HOST: '127.0.0.1' })
+    await one.ready()
+    expect(await one.kill(signal)).toMatchObject({ code })
+    expect(one.output.match(/"type":"closed"/g)).toHaveLength(1)
+  }
+})
+
 it('orders@.service: one instance per machine, with its own key, and a config that grows', async () => {
   const unit = await read('orders@.service')
   const valuesOf = (key: string): readonly string[] =>
@@ -392,6 +404,7 @@ it('orders@.service: one instance per machine, with its own key, and a config th
   await write(1, 2)
   await command('keygen', '--cluster', config, '--dir', folder, '--write')
   if (USER) for (const pid of [1, 2]) await chown(join(folder, `node-${pid}.key`), USER.uid, 0)
+  expect(['Restart', 'RestartSec', 'StartLimitIntervalSec'].flatMap(valuesOf)).toEqual(['on-failure', '2', '0'])
   expect(valuesOf('RestartForceExitStatus')).toEqual(['SIGHUP'])
   const [program = ''] = valuesOf('ExecStart')
   const line = program.replace('/opt/orders/', '').split(' ')
@@ -401,7 +414,7 @@ it('orders@.service: one instance per machine, with its own key, and a config th
       const path = value
         .replaceAll('%i', `${pid}`)
         .replace('%S', folder)
-        .replace('%d/node.key', `${folder}/node-${pid}.key`)
+        .replace('/run/credentials/%n/node.key', `${folder}/node-${pid}.key`)
       return [name, path.replace('/etc/orders', folder)]
     })
     return start(line, `${network}.${200 + pid}`, {

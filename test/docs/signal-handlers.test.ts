@@ -24,3 +24,7 @@ it('finds the handlers of the manual and the examples', () => {
 it.each(HANDLERS)('a signal handler in $path waits for the close, and then ends its process', ({ code }) => {
   expect(code).toMatch(/(?:\.close\(\)\.then\(\(\) => |await .*(?:\.close\(\)|'exit')[^]*)process\.exit\(/)
 })
+
+it.each(FILES.filter(({ text }) => /process\.on(?:ce)?\('SIGTERM'/.test(text)).map(({ path }) => path))('%s handles SIGINT too, which pm2 sends', (path) => {
+  expect(FILES.find((file) => file.path === path)?.text).toMatch(/process\.on(?:ce)?\('SIGINT'/)
+})
