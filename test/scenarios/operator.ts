@@ -102,14 +102,19 @@ export class Operator {
 
   /**
    * Starts a member on the folder of another group, and keeps asking the group to take it. From
-   * `untilMs` on the folder is empty.
+   * `untilMs` on the folder is empty. It waits until every member has a log, because one without
+   * cannot tell the groups apart, and would be lost too.
    */
   useForeignFolder(pid: Pid, folder: FolderImage, untilMs: number): void {
     let stage: 'own' | 'foreign' | 'empty' = 'own'
+    const withoutLog = new Set(this.#world.pids)
+    this.#world.trace.subscribe((event) => {
+      if (event.type === 'output' && hasIndex(event.value)) withoutLog.delete(event.pid)
+    })
     this.#every(() => {
       const isLate = this.#world.nowMs >= untilMs
       if (stage === 'own') {
-        if (isLate || this.#present(pid) === undefined || this.#random() < 0.5) return
+        if (isLate || this.#present(pid) === undefined || this.#random() < 0.5 || withoutLog.size > 0) return
         stage = 'foreign'
         restartOn(this.#world, pid, folder)
       } else if (stage === 'foreign' && isLate) {
