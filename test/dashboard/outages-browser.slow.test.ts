@@ -66,6 +66,13 @@ describe.skipIf(executablePath === '')(`the dashboard of instances${SKIP_NOTE}`,
     await textOf('Messages of').not.toContain('Resume')
   })
 
+  it('fits a phone, also with the time of a pause on its axis', async () => {
+    await using phone = await browser.newPage({ viewport: { width: 320, height: 600 } })
+    await phone.goto(page.url())
+    await phone.getByRole('button', { name: 'Pause' }).click()
+    expect(await phone.evaluate('document.documentElement.scrollWidth')).toBe(320)
+  })
+
   it('follows another node when the first one leaves', async () => {
     const [first, second] = pids()
     await textOf('Messages of').toContain(`of node ${first}`)
