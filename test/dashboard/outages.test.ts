@@ -37,6 +37,18 @@ it('shows each crashed instance until one of its name replaces it', { tags: 'slo
   })
 })
 
+it('takes no script for the replacement of an instance without a name', () => {
+  deploy((deployment) => {
+    const [one] = deployment.joinAll([1, 2], { main: (node) => void serveDashboard(node).subscribe() })
+    const { downAfter } = watch(deployment)
+    deployment.kill(one)
+    deployment.listed = [2]
+    downAfter(20_000)
+    deployment.join(3)
+    expect(downAfter(8_000)).toEqual([one.node.pid])
+  })
+})
+
 it('shows a vanished instance for ten minutes, and as up if it returns', { tags: 'slow' }, () => {
   deploy((deployment, world) => {
     const [, two] = deployment.joinAll([1, 2], named('orders'))

@@ -381,8 +381,7 @@ async function askOnOneConnection(instance: Instance): Promise<() => Promise<unk
 it.each(['express.js', 'fastify.js', 'store.js'])('%s exits with 1 if its node closes by itself, and with 0 at SIGINT', async (file) => {
   const closer = new URL('close-at-signal.js', import.meta.url).href
   for (const [signal, code] of [['SIGUSR2', 1], ['SIGINT', 0]] as const) {
-    const store = { CLUSTER_PID: '1', STORE_MEMBERS: '1', STORE_DIR: join(folder, '1') }
-    if (file === 'store.js' && code === 1) await replicaFolder(1)
+    const store = { CLUSTER_PID: '1', STORE_MEMBERS: '1', STORE_DIR: await replicaFolder(1) }
     const one = start(['node', '--import', closer, file], `${network}.156`, { ...joining, ...store, CLUSTER_HOST: '127.0.0.1' })
     await one.ready()
     expect(await one.kill(signal)).toMatchObject({ code })

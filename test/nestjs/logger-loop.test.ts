@@ -53,3 +53,13 @@ it.each([false, true])('counts every loss of an outage by its end, and logs the 
     await world.sleep(10_000)
     expect(counted()).toBe(26)
   }))
+
+it('ends the log although other events keep succeeding', () =>
+  simulated(async (world) => {
+    const { emit } = clientOf(world, { service: 'billing' })
+    const logged = captureLog(() => void emit('log', 1n))
+    listening(world, 2, 'paid')
+    void emit('log', 1n)
+    for (const index of upTo(40)) await Promise.all([emit('paid', index), world.sleep(500)])
+    expect(logged).toHaveLength(1)
+  }))

@@ -52,7 +52,7 @@ it('fails no call in a rolling restart, and only its own when an instance is kil
 
   const kill = tap((pid: number) => process.kill(pid, 'SIGKILL'))
   const [killed, end] = await outcomeOf(client.send('hold', 0).pipe(kill))
-  const message = expect.stringContaining('became unreachable')
+  const message = expect.stringContaining('was unreachable for 5000 ms')
   expect(end).toMatchObject({ error: { code: 'PEER_DOWN', message } })
   const survivor = [...instances.values()].find(({ pid }) => pid !== killed)
   expect(new Set(await Promise.all(Array.from({ length: 20 }, () => work())))).toEqual(

@@ -1,5 +1,6 @@
 /** An event reaches one instance of each queue that its handlers name, as on NATS. */
 import { ClusterServer } from 'rx-cluster/nestjs'
+import { simulateAsync } from 'rx-cluster/testing'
 import { firstValueFrom, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { captureLog, clientOf, listening, simulated, upTo } from './simulated.ts'
@@ -89,4 +90,42 @@ it('runs every matching pattern once, although they share a queue', () =>
     await clientOf(world, {}).emit('core.test', 0)
     await world.sleep(100)
     expect(runs.toSorted()).toEqual(['core.*', 'core.test'])
+  }))
+
+it('hands other events over at a close, although events of its own queue wait before them', () =>
+  simulated(async (world) => {
+    const [mails, cleared] = [[] as number[], [] as string[]]
+    const [closing] = [2, 3].map((pid) => {
+      const server = world.as(pid, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1 }))
+      server.addHandler('mail', (value) => firstValueFrom(timer(1_000)).then(() => mails.push(value)), true)
+      server.addHandler('clear', async (value) => void (pid === 2 && cleared.push(value)), true, { queue: '' })
+      world.as(pid, () => server.listen(() => {}))
+      return server
+    })
+    const { emit } = clientOf(world, { service: 'billing' })
+    await world.sleep(500)
+    for (const index of upTo(40)) for (const pattern of ['mail', 'clear']) await emit(pattern, index)
+    await world.as(2, () => closing!.close())
+    await world.sleep(45_000)
+    expect([sorted({ heard: mails }), cleared]).toEqual([upTo(40), upTo(40)])
+  }))
+
+it("lets no lost instance's queue take the room of another, or the events of a service that shares it", () =>
+  simulateAsync({ peers: 4, connected: true, strict: false, limits: { topicBufBytes: 65_536, maxMessageBytes: 32_768 } }, async (world) => {
+    const logged = captureLog()
+    const [, paused] = [2, 3].map((pid) => listening(world, pid, 'clear', { queue: '' }))
+    const [, second] = [2, 4].map((pid) => listening(world, pid, 'paid', { queue: 'shared' }, { service: `s${pid}` }))
+    const { emit } = clientOf(world, {})
+    await world.sleep(500)
+    world.pause(2)
+    await world.sleep(20_000)
+    for (const index of upTo(200)) await emit('clear', index)
+    await emit('paid', 0)
+    world.pause(3)
+    await world.sleep(20_000)
+    await emit('clear', 200)
+    world.resume(3)
+    await world.sleep(10_000)
+    expect([paused!.heard, second!.heard]).toEqual([upTo(201), [0]])
+    expect(logged[0]).toContain("only for a handler's own queue")
   }))

@@ -11,8 +11,11 @@ const LOST_MS = 600_000
 
 /** An instance that has answered. */
 interface Instance {
-  /** The option `name` of `serveDashboard`. Only an instance of the same name replaces it. */
-  readonly name: string | undefined
+  /**
+   * The option `name` of `serveDashboard`, or null if the instance has not opted in. Only an
+   * instance of the same name replaces it.
+   */
+  readonly name: string | undefined | null
   /** How many other instances had that name when it last answered. */
   readonly others: number
   readonly answeredMs: number
@@ -30,7 +33,7 @@ export class LostInstances {
     if (state === 'removed' || state === 'connecting' || hasFailed(state)) return
     if (state === 'no data' && this.#instances.has(pid)) return
     if (this.#removed.delete(pid)) this.#closed.delete(pid)
-    const name = status?.process?.name
+    const name = status === undefined ? null : status.process?.name
     this.#instances.set(pid, { name, others: this.#countOthers(pid, name), answeredMs: nowMs })
   }
 
@@ -56,7 +59,7 @@ export class LostInstances {
     return !isReplaced && nowMs < instance.answeredMs + LOST_MS
   }
 
-  #countOthers(pid: Pid, name: string | undefined): number {
+  #countOthers(pid: Pid, name: Instance['name']): number {
     let count = 0
     for (const [other, instance] of this.#instances)
       if (other !== pid && instance.name === name) count++

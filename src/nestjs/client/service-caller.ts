@@ -36,7 +36,7 @@ import { type Attempts, EventWindow } from '../shared/event-window.ts'
 import type { FailureLog } from '../shared/failure-log.ts'
 import { usersOf } from '../shared/node-users.ts'
 import { PatternMeters } from '../shared/pattern-meters.ts'
-import type { Routes } from '../shared/routes.ts'
+import { type Routes, hashOfQueue } from '../shared/routes.ts'
 import { callerError, endsWithError, replyReader } from '../shared/replies.ts'
 import {
   type Service,
@@ -283,11 +283,12 @@ export class ServiceCaller {
     const queues = routes?.queuesOf(this.#name, event.route)
     if (queues === undefined) {
       if (isToAll) return counted(this.#fanOut(event.text), meter, startMs)
-      const needed = event.subject === undefined ? undefined : event.route
-      return this.#emitToOne(event, needed, meter, startMs)
+      return this.#emitToOne(event, undefined, meter, startMs)
     }
+    const isFirst = (key: string): boolean =>
+      (watch.current?.firstInQueue(key) ?? routes?.firstInQueue(key)) === this.#name
     const copies = queues
-      .filter((key) => event.subject === undefined || routes?.isFirstInQueue(this.#name, key))
+      .filter((key) => event.subject === undefined || isFirst(key))
       .map((key, index) => {
         const avoids = (): ReturnType<Routes['lacking']> => watch.current?.lacking(this.#name, key)
         const copy = { ...event, route: key, text: forQueue(event.text, key), avoids }
@@ -297,10 +298,10 @@ export class ServiceCaller {
     return copies.length === 1 ? (copies[0] as Promise<void>) : whenAll(copies, this.#client)
   }
 
-  /** @param needed the pattern or queue's key that the instance must have announced */
+  /** @param queue the key of the only queue that may take the event */
   #emitToOne(
     event: Outgoing,
-    needed: string | undefined,
+    queue: string | undefined,
     meter: CallMeter,
     startMs: number,
   ): Promise<void> {
@@ -311,10 +312,12 @@ export class ServiceCaller {
         this.#eventTiming,
         meter,
       )
-      return needed === undefined || needed === pattern ? call : failAtOtherQueue(call)
+      return queue === undefined ? call : failAtOtherQueue(call)
     }
     const callOf = this.#batches?.sharing(route, own) ?? own
-    return this.#parked.send({ pattern: needed, text: event.text }, meter, startMs, callOf)
+    const needed = queue ?? (subject === undefined ? undefined : route)
+    const budget = queue === undefined ? '' : hashOfQueue(queue)
+    return this.#parked.send({ pattern: needed, budget, text: event.text }, meter, startMs, callOf)
   }
 
   /**

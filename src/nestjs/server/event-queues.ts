@@ -32,7 +32,12 @@ export interface WaitingEvent extends ArrivedEvent {
   readonly context: Context
 }
 
+/** Whether another instance could take an event: now, perhaps later, or never. */
+export type Leave = 'now' | 'later' | 'never'
+
 interface Queue {
+  /** The events that `lend` has passed over. They are older than `waiting`, and run first. */
+  readonly staying: RingQueue<WaitingEvent>
   readonly waiting: RingQueue<WaitingEvent>
   bytes: number
   unconfirmed: number
@@ -71,7 +76,7 @@ export class EventQueues {
     const queue = this.#queueOf(sender)
     const hasRoom = queue.bytes < BUFFER_BYTES
     if (!hasRoom && confirm === undefined) return false
-    if (queue.waiting.length === 0 && queue.running < this.#concurrency) {
+    if (lengthOf(queue) === 0 && queue.running < this.#concurrency) {
       queue.running++
       run(queue.onEnded)
     } else {
@@ -92,17 +97,21 @@ export class EventQueues {
 
   /**
    * Removes a waiting event, so that it can be handed over to another instance.
-   * @returns the event and a callback that drops or requeues it; undefined if no queue's first
-   *   event may leave
+   * @returns the event and a callback that drops or requeues it; undefined if none may leave now
    */
   lend(
-    mayLeave: (text: string) => boolean,
+    leaveOf: (text: string) => Leave,
   ): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
     for (const queue of this.#queues.values()) {
-      const next = queue.waiting.at(0)
-      if (next?.confirm === undefined || !mayLeave(next.text)) continue
-      const event = this.#shift(queue)
-      return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
+      for (let next = queue.waiting.at(0); next?.confirm; next = queue.waiting.at(0)) {
+        const leave = leaveOf(next.text)
+        if (leave === 'later') break
+        if (leave === 'now') {
+          const event = this.#shift(queue, queue.waiting)
+          return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
+        }
+        queue.staying.push(queue.waiting.shift() as WaitingEvent)
+      }
     }
     return undefined
   }
@@ -110,7 +119,7 @@ export class EventQueues {
   /** Drops the waiting events. Call the pending callbacks from `lend` first. */
   clear(): void {
     for (const queue of this.#queues.values()) {
-      while (queue.waiting.length > 0) this.#shift(queue).call.end()
+      while (lengthOf(queue) > 0) this.#shift(queue).call.end()
     }
     this.#size.next(0)
   }
@@ -128,6 +137,7 @@ export class EventQueues {
       this.#startMore(sender, queue)
     }
     const queue: Queue = {
+      staying: new RingQueue(),
       waiting: new RingQueue(),
       bytes: 0,
       unconfirmed: 0,
@@ -148,8 +158,11 @@ export class EventQueues {
     this.#startMore(sender, queue)
   }
 
-  #shift(queue: Queue): WaitingEvent {
-    const event = queue.waiting.shift() as WaitingEvent
+  #shift(
+    queue: Queue,
+    from = queue.staying.length > 0 ? queue.staying : queue.waiting,
+  ): WaitingEvent {
+    const event = from.shift() as WaitingEvent
     if (!event.isConfirmed) queue.unconfirmed--
     queue.bytes -= event.text.length + EVENT_BYTES
     return event
@@ -159,7 +172,7 @@ export class EventQueues {
     // Guard against a re-entrant call from a handler that ends synchronously.
     if (queue.isStarting) return
     queue.isStarting = true
-    while (queue.running < this.#concurrency && queue.waiting.length > 0) {
+    while (queue.running < this.#concurrency && lengthOf(queue) > 0) {
       const { context, run, confirm } = this.#shift(queue)
       queue.running++
       context.runInAsyncScope(() => run(queue.onEnded))
@@ -173,4 +186,8 @@ export class EventQueues {
   #count(change: number): void {
     this.#size.next(this.#size.value + change)
   }
+}
+
+function lengthOf({ staying, waiting }: Queue): number {
+  return staying.length + waiting.length
 }

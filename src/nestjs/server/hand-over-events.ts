@@ -19,7 +19,7 @@ import { isClusterError } from '../../common/model/cluster-error.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 import type { RouteWatch } from '../shared/route-watch.ts'
 import { type Packet, parsePacket } from '../shared/service.ts'
-import type { EventQueues } from './event-queues.ts'
+import type { EventQueues, Leave } from './event-queues.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
@@ -30,20 +30,20 @@ const PROBE = JSON.stringify({ pattern: 'rx-cluster/probe' } satisfies Packet)
  * Waits until another instance answers, and then sends it the events that still wait. Until then
  * they stay queued, so a service's only instance handles them itself.
  *
- * @param mayLeave returns whether another instance could handle an event
+ * @param leave returns whether another instance could handle an event
  * @param send calls another instance
  * @param onFailed receives the error of an event that may or may not have arrived
  * @returns an Observable that keeps trying until it is unsubscribed
  */
 export function handOverEvents(
   queues: EventQueues,
-  mayLeave: (text: string) => boolean,
+  leave: (text: string) => Leave,
   send: (text: string) => Observable<unknown>,
   onFailed: (error: unknown) => void,
 ): Observable<never> {
   /** Hands over one event, and emits if that succeeded. */
   const one = new Observable<void>((subscriber) => {
-    const lent = queues.lend(mayLeave)
+    const lent = queues.lend(leave)
     if (lent === undefined) return subscriber.complete()
     const [{ text, confirm }, settle] = lent
     let isRefused = false
@@ -70,12 +70,15 @@ export function handOverEvents(
 
 /**
  * Returns whether an event may be handed over to another instance. An event that was routed by its
- * pattern or queue must stay here while some instance lacks that, as during a deploy.
+ * pattern must stay here while some instance lacks that pattern, as during a deploy. An event for a
+ * queue needs another member of it, and the other instances refuse it.
  */
-export function suitsAllInstances(watch: RouteWatch, service: string, text: string): boolean {
+export function leaveOf(watch: RouteWatch, service: string, text: string): Leave {
   const { pattern, subject, queue } = parsePacket(text) as Packet
-  if (subject === undefined && queue === undefined) return true
+  if (subject === undefined && queue === undefined) return 'now'
   watch.follow()
   const { current } = watch
-  return current !== undefined && current.lacking(service, queue ?? pattern) === undefined
+  if (current === undefined) return 'later'
+  if (queue !== undefined) return current.ownersOf(service, queue) ? 'now' : 'never'
+  return current.lacking(service, pattern) ? 'later' : 'now'
 }

@@ -12,6 +12,8 @@ const REASONS_MAX = 32
 const OTHER_REASONS = 'there are too many different reasons to list'
 /** A success this soon after a line may be that line's own event, so it proves no recovery. */
 const ECHO_MS = 1_000
+/** This many failures may be a line's own events, so they alone cause no line at a recovery. */
+const ECHOES_MAX = 2
 
 /** Logs the first failure for each reason, and repeats ever more rarely until an event succeeds. */
 export class FailureLog {
@@ -20,6 +22,7 @@ export class FailureLog {
   readonly #counts = new Map<string, { failed: number; logged: number }>()
   #report = Subscription.EMPTY
   #loggedMs = 0
+  #isFailing = false
 
   /** @param later schedules a line, which then counts all failures so far */
   constructor(
@@ -34,15 +37,21 @@ export class FailureLog {
     const key = this.#counts.has(reason) || this.#counts.size < REASONS_MAX ? reason : OTHER_REASONS
     const count = this.#counts.get(key) ?? { failed: 0, logged: 0 }
     this.#counts.set(key, count)
+    this.#isFailing = true
     if (++count.failed < count.logged * GROWTH || !this.#report.closed) return
     this.#report = this.#later(() => this.flush()) ?? Subscription.EMPTY
   }
 
   /** Logs the rest of the failures so far, and lets the next one be logged at once. */
   succeeded(): void {
-    if (this.#counts.size === 0 || defaultScheduler.now() - this.#loggedMs < ECHO_MS) return
-    this.flush()
-    this.#counts.clear()
+    if (!this.#isFailing || defaultScheduler.now() - this.#loggedMs < ECHO_MS) return
+    this.#isFailing = false
+    const counts = [...this.#counts.values()]
+    if (counts.some(({ failed, logged }) => failed - logged > ECHOES_MAX)) this.flush()
+    for (const [reason, { failed, logged }] of this.#counts) {
+      if (failed === logged) this.#counts.delete(reason)
+      else this.#counts.set(reason, { failed: failed - logged, logged: 0 })
+    }
   }
 
   /** Logs the failures that no line has counted yet. */

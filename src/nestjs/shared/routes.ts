@@ -78,6 +78,11 @@ export function queueKeysOf(handlers: Handlers, { node, service }: Server): Read
   return keys
 }
 
+/** Returns the part of a queue's key that all its patterns share. */
+export function hashOfQueue(key: string): string {
+  return key.slice(0, QUEUE_HASH_LENGTH)
+}
+
 /**
  * Announces a server's patterns while subscribed. Avoids `track`, which costs kilobytes per entry.
  */
@@ -166,9 +171,9 @@ export class Routes {
     return this.#services.get(service)?.queues.get(pattern)
   }
 
-  /** Returns whether a service gets a queue's events by pattern, although others may share it. */
-  isFirstInQueue(service: string, key: string): boolean {
-    return this.#firstInQueue.get(key) === service
+  /** Returns the service that gets a queue's events by pattern, although others may share it. */
+  firstInQueue(key: string): string | undefined {
+    return this.#firstInQueue.get(key)
   }
 
   /** @param pattern a pattern or a queue's key, or undefined for all instances */
