@@ -234,12 +234,16 @@ export class Ledger {
 
   /** @param {Client} client @returns {Iterable<Finding>} */
   *#judgeStreams(client) {
-    for (const stream of client.streams) {
+    for (const [index, stream] of client.streams.entries()) {
       const { instance, closedMs: atMs, retryMs = 0 } = stream
       const detail = `a ${client.kind} of ${instance.name}`
       if (atMs === Infinity) {
-        if (instance.endMs + BLIND_MS_MAX < client.leftMs)
+        // A page may replace a silent stream by itself, but has no reason to beside a healthy instance.
+        const replacedMs = client.streams[index + 1]?.readyMs ?? Infinity
+        if (instance.endMs + BLIND_MS_MAX < Math.min(replacedMs, client.leftMs))
           yield { symptom: 'blind', atMs: instance.endMs, detail: `${detail}, which hangs` }
+        else if (replacedMs < instance.endMs && instance.pause === undefined)
+          yield { symptom: 'disconnected', atMs: replacedMs, detail }
       } else if (atMs < instance.endMs) {
         yield { symptom: 'disconnected', atMs, detail }
       } else if (!instance.isKilled && retryMs > DEPLOY_RETRY_MS_MAX) {

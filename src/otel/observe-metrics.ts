@@ -26,7 +26,8 @@ export function observeMetrics(node: MeasuredNode, meter: Meter, peers: boolean)
   const observe = (result: BatchObservableResult): void => {
     const ended = gauges
     gauges = new Map()
-    if (isStopped) meter.removeBatchObservableCallback(observe, observables)
+    // Remove the callback later, because the SDK is iterating over its callbacks.
+    if (isStopped) void Promise.resolve().then(remove)
     else {
       const snapshot = takeSnapshot(node)
       for (const { metric, instrument } of instruments) {
@@ -42,12 +43,13 @@ export function observeMetrics(node: MeasuredNode, meter: Meter, peers: boolean)
       if (!gauges.has(key)) result.observe(instrument, 0, attributes)
   }
   const observables = instruments.map(({ instrument }) => instrument)
+  const remove = (): void => meter.removeBatchObservableCallback(observe, observables)
   meter.addBatchObservableCallback(observe, observables)
   const stopRecording = recordDurations(node, meter)
   return () => {
     stopRecording()
     isStopped = true
-    if (gauges.size === 0) meter.removeBatchObservableCallback(observe, observables)
+    if (gauges.size === 0) remove()
   }
 }
 

@@ -28,12 +28,24 @@ it('shows each crashed instance until one of its name replaces it', { tags: 'slo
     deployment.join(4, named('mailer'))
     expect(downAfter(5_000)).toHaveLength(2)
     deployment.close(three)
-    deployment.join(5, named('orders'))
-    expect(downAfter(5_000)).toHaveLength(2)
     deployment.join(6, named('orders'))
     expect(downAfter(5_000)).toHaveLength(1)
     deployment.join(7, named('orders'))
-    expect([downAfter(5_000), after(0).nodes.length]).toEqual([[], 4])
+    expect([downAfter(5_000), after(0).nodes.length]).toEqual([[], 3])
+  })
+})
+
+it('drops both instances if a replacement crashes at once, and is replaced too', () => {
+  deploy((deployment) => {
+    const [one] = deployment.joinAll([1, 2], named('orders'))
+    const { downAfter } = watch(deployment)
+    deployment.kill(one)
+    deployment.listed = [2]
+    const next = deployment.join(3, named('orders'))
+    downAfter(3_000)
+    deployment.kill(next)
+    deployment.join(4, named('orders'))
+    expect(downAfter(25_000)).toEqual([])
   })
 })
 

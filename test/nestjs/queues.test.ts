@@ -129,3 +129,35 @@ it("lets no lost instance's queue take the room of another, or the events of a s
     expect([paused!.heard, second!.heard]).toEqual([upTo(201), [0]])
     expect(logged[0]).toContain("only for a handler's own queue")
   }))
+
+it('loses no waiting event if another service of its queue starts', () =>
+  simulated(async (world) => {
+    const second = listening(world, 3, 'paid', { queue: 7 }, { service: 'b' })
+    const { emit } = clientOf(world, { decoupled: true })
+    await world.sleep(500)
+    world.pause(3)
+    const sent = Promise.all(upTo(700).map((index) => emit('paid', index)))
+    await world.sleep(1)
+    const first = listening(world, 2, 'paid', { queue: 7 }, { service: 'a' })
+    await world.sleep(100)
+    world.resume(3)
+    await Promise.all([sent, emit('paid', 700)])
+    await world.sleep(1_000)
+    expect(sorted(first, second)).toEqual(upTo(701))
+  }))
+
+it('hands events over to a member of their queue that starts during the close', () =>
+  simulated(async (world) => {
+    listening(world, 3, 'paid', { queue: 'us' })
+    const handled: number[] = []
+    const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1 }))
+    server.addHandler('paid', (value) => firstValueFrom(timer(1_000)).then(() => handled.push(value)), true, { queue: 'eu' })
+    world.as(2, () => server.listen(() => {}))
+    const { emit } = clientOf(world, {})
+    await Promise.all(upTo(30).map((index) => emit('paid', index)))
+    const closed = world.as(2, () => server.close())
+    await world.sleep(1_000)
+    const next = listening(world, 4, 'paid', { queue: 'eu' })
+    await closed
+    expect(sorted({ heard: handled }, next)).toEqual(upTo(30))
+  }))

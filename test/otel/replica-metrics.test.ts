@@ -43,3 +43,16 @@ it('sets the gauges of a closed store to 0, and all of them once it stops report
     expect([await raised(), await raised()]).toEqual([[], []])
   }
 })
+
+it('skips no callback of the application when it stops', async () => {
+  await using node = await createNode({ endpoint: 'inproc://replica-metrics' }, 1)
+  const reader = new Reader()
+  const meter = new MeterProvider({ readers: [reader] }).getMeter('test')
+  const reporting = instrument(node, { meter })
+  let calls = 0
+  meter.addBatchObservableCallback(() => void calls++, [meter.createObservableGauge('own')])
+  await reader.collect()
+  reporting.unsubscribe()
+  await reader.collect()
+  expect(calls).toBe(2)
+})

@@ -141,8 +141,11 @@ export class ClusterWatch {
       this.#claims.set(claimed, { endpoints, atMs: Date.now() })
     }
     this.#lost?.note(node, Date.now())
-    if (node.state === 'removed')
-      return this.#lost ? void this.#nodes.set(pid, { pid, ...LOST }) : this.#delete(pid)
+    if (node.state === 'removed') {
+      this.#nodes.set(pid, { pid, ...LOST })
+      for (const ended of this.#lost?.takeEnded(Date.now()) ?? [pid]) this.#delete(ended)
+      return
+    }
     const shown = status && {
       ...status,
       deadLetters: [],

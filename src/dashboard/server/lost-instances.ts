@@ -16,9 +16,9 @@ interface Instance {
    * instance of the same name replaces it.
    */
   readonly name: string | undefined | null
-  /** How many other instances had that name when it last answered. */
-  readonly others: number
   readonly answeredMs: number
+  /** When it first answered. Undefined once it has replaced another. */
+  newSinceMs: number | undefined
 }
 
 /** Decides when the dashboard drops an instance that has left its peers. */
@@ -34,7 +34,8 @@ export class LostInstances {
     if (state === 'no data' && this.#instances.has(pid)) return
     if (this.#removed.delete(pid)) this.#closed.delete(pid)
     const name = status === undefined ? null : status.process?.name
-    this.#instances.set(pid, { name, others: this.#countOthers(pid, name), answeredMs: nowMs })
+    const { newSinceMs } = this.#instances.get(pid) ?? { newSinceMs: nowMs }
+    this.#instances.set(pid, { name, answeredMs: nowMs, newSinceMs })
   }
 
   /** Records that an instance has said goodbye. */
@@ -44,25 +45,21 @@ export class LostInstances {
 
   /** Forgets and returns the removed instances that were closed, replaced, or lost long ago. */
   takeEnded(nowMs: number): Pid[] {
-    const closedFirst = [...this.#closed].filter((pid) => this.#removed.has(pid))
-    return [...new Set([...closedFirst, ...this.#removed])].filter((pid) => {
-      if (this.#isMissing(pid, nowMs)) return false
+    return [...this.#removed].filter((pid) => {
+      const instance = this.#instances.get(pid)
+      const isLost = instance && !this.#closed.has(pid) && nowMs < instance.answeredMs + LOST_MS
+      if (isLost && !this.#takeReplacement(instance)) return false
       for (const one of [this.#instances, this.#closed, this.#removed]) one.delete(pid)
       return true
     })
   }
 
-  #isMissing(pid: Pid, nowMs: number): boolean {
-    const instance = this.#instances.get(pid)
-    if (instance === undefined || this.#closed.has(pid)) return false
-    const isReplaced = this.#countOthers(pid, instance.name) > instance.others
-    return !isReplaced && nowMs < instance.answeredMs + LOST_MS
-  }
-
-  #countOthers(pid: Pid, name: Instance['name']): number {
-    let count = 0
-    for (const [other, instance] of this.#instances)
-      if (other !== pid && instance.name === name) count++
-    return count
+  /** Returns whether a newer instance replaces a lost one. Each replaces at most one. */
+  #takeReplacement(lost: Instance): boolean {
+    const replacement = [...this.#instances.values()].find(
+      ({ name, newSinceMs = -Infinity }) => name === lost.name && newSinceMs > lost.answeredMs,
+    )
+    if (replacement !== undefined) replacement.newSinceMs = undefined
+    return replacement !== undefined
   }
 }

@@ -81,6 +81,8 @@ export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
   readonly subject: string | undefined
   /** The JSON of its `Packet`. */
   readonly text: string
+  /** The keys of the queues that get this event through another service. */
+  readonly ceded?: readonly string[] | undefined
   /** Set for an event. */
   readonly attempts?: Attempts | undefined
 }
@@ -279,16 +281,13 @@ export class ServiceCaller {
   /** Sends an event to one instance of each queue, or else to all instances or to one. */
   #dispatch(event: Outgoing, isToAll: boolean, meter: CallMeter, startMs: number): Promise<void> {
     const { watch } = this.#client.parking
-    const routes = watch.forEvents
-    const queues = routes?.queuesOf(this.#name, event.route)
+    const queues = watch.forEvents?.queuesOf(this.#name, event.route)
     if (queues === undefined) {
       if (isToAll) return counted(this.#fanOut(event.text), meter, startMs)
       return this.#emitToOne(event, undefined, meter, startMs)
     }
-    const isFirst = (key: string): boolean =>
-      (watch.current?.firstInQueue(key) ?? routes?.firstInQueue(key)) === this.#name
     const copies = queues
-      .filter((key) => event.subject === undefined || isFirst(key))
+      .filter((key) => event.ceded?.includes(key) !== true)
       .map((key, index) => {
         const avoids = (): ReturnType<Routes['lacking']> => watch.current?.lacking(this.#name, key)
         const copy = { ...event, route: key, text: forQueue(event.text, key), avoids }

@@ -32,8 +32,8 @@ export interface WaitingEvent extends ArrivedEvent {
   readonly context: Context
 }
 
-/** Whether another instance could take an event: now, perhaps later, or never. */
-export type Leave = 'now' | 'later' | 'never'
+/** Whether another instance could take an event: now, later, or only if a new one starts. */
+export type Leave = 'now' | 'later' | 'stays'
 
 interface Queue {
   /** The events that `lend` has passed over. They are older than `waiting`, and run first. */
@@ -103,13 +103,13 @@ export class EventQueues {
     leaveOf: (text: string) => Leave,
   ): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
     for (const queue of this.#queues.values()) {
+      const stayer = queue.staying.at(0)
+      if (stayer !== undefined && leaveOf(stayer.text) === 'now')
+        return this.#lendFrom(queue, queue.staying)
       for (let next = queue.waiting.at(0); next?.confirm; next = queue.waiting.at(0)) {
         const leave = leaveOf(next.text)
         if (leave === 'later') break
-        if (leave === 'now') {
-          const event = this.#shift(queue, queue.waiting)
-          return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
-        }
+        if (leave === 'now') return this.#lendFrom(queue, queue.waiting)
         queue.staying.push(queue.waiting.shift() as WaitingEvent)
       }
     }
@@ -122,6 +122,11 @@ export class EventQueues {
       while (lengthOf(queue) > 0) this.#shift(queue).call.end()
     }
     this.#size.next(0)
+  }
+
+  #lendFrom(queue: Queue, from: RingQueue<WaitingEvent>): ReturnType<EventQueues['lend']> {
+    const event = this.#shift(queue, from)
+    return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
   }
 
   #drop({ call }: WaitingEvent): void {

@@ -18,13 +18,13 @@ import {
 import { isClusterError } from '../../common/model/cluster-error.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 import type { RouteWatch } from '../shared/route-watch.ts'
-import { PING, type Packet, parsePacket } from '../shared/service.ts'
+import { type Packet, parsePacket } from '../shared/service.ts'
 import type { EventQueues, Leave } from './event-queues.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
-/** A request that any instance answers, without counting it as a failed call. */
-const PROBE = JSON.stringify({ pattern: PING } satisfies Packet)
+/** A request that any instance answers, since no handler has its pattern. */
+const PROBE = JSON.stringify({ pattern: 'rx-cluster/probe' } satisfies Packet)
 
 /**
  * Waits until another instance answers, and then sends it the events that still wait. Until then
@@ -79,6 +79,6 @@ export function leaveOf(watch: RouteWatch, service: string, text: string): Leave
   watch.follow()
   const { current } = watch
   if (current === undefined) return 'later'
-  if (queue !== undefined) return current.ownersOf(service, queue) ? 'now' : 'never'
+  if (queue !== undefined) return current.ownersOf(service, queue) ? 'now' : 'stays'
   return current.lacking(service, pattern) ? 'later' : 'now'
 }

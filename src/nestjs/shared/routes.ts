@@ -70,9 +70,9 @@ interface Announced {
 export function queueKeysOf(handlers: Handlers, { node, service }: Server): ReadonlySet<string> {
   const keys = new Set<string>()
   for (const [pattern, { isEventHandler, extras }] of handlers) {
-    const queue: unknown = extras?.['queue']
-    if (!isEventHandler || typeof queue !== 'string' || !canAnnounce(pattern)) continue
-    const name = queue || `${service} at ${node.pid}`
+    const queue: unknown = extras?.['queue'] ?? undefined
+    if (!isEventHandler || queue === undefined || !canAnnounce(pattern)) continue
+    const name = String(queue) || `${service} at ${node.pid}`
     keys.add(createHash('sha256').update(name).digest('hex').slice(0, QUEUE_HASH_LENGTH) + pattern)
   }
   return keys
