@@ -238,12 +238,10 @@ export class Ledger {
       const { instance, closedMs: atMs, retryMs = 0 } = stream
       const detail = `a ${client.kind} of ${instance.name}`
       if (atMs === Infinity) {
-        // A page may replace a silent stream by itself, but has no reason to beside a healthy instance.
+        // A page may replace a silent stream by itself, without an error.
         const replacedMs = client.streams[index + 1]?.readyMs ?? Infinity
         if (instance.endMs + BLIND_MS_MAX < Math.min(replacedMs, client.leftMs))
           yield { symptom: 'blind', atMs: instance.endMs, detail: `${detail}, which hangs` }
-        else if (replacedMs < instance.endMs && instance.pause === undefined)
-          yield { symptom: 'disconnected', atMs: replacedMs, detail }
       } else if (atMs < instance.endMs) {
         yield { symptom: 'disconnected', atMs, detail }
       } else if (!instance.isKilled && retryMs > DEPLOY_RETRY_MS_MAX) {

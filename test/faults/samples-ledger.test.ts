@@ -83,6 +83,16 @@ it('wants a short retry in a deploy, and a client that comes back', () => {
   expect(symptomsOf({}, givingUp)).toEqual(['blind (1)'])
 })
 
+it('lets a page replace the stream of a paused instance', () => {
+  const leaving = (old: Life) => (tab: Client) => {
+    hearing(upTo(0, 10), old)(tab)
+    tab.opened(life(), 10_000)
+    hear(tab, upTo(10, 30))
+  }
+  expect(symptomsOf({}, leaving(life({ pause: { fromMs: 5_000, toMs: 15_000 }, endMs: 20_000 })))).toEqual([])
+  expect(symptomsOf({}, hearing(upTo(0, 20), life({ endMs: 20_000 })))).toEqual(['blind (1)'])
+})
+
 it('wants a gap soon after what a killed instance has not sent', () => {
   const killed = life({ endMs: 9_500, isKilled: true })
   const toldAt = (atMs: number) => (tab: Client) => {
