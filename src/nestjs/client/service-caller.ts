@@ -1,31 +1,17 @@
 /** Sends the calls of one client to one service. */
 import type { ReadPacket, WritePacket } from '@nestjs/microservices'
-import {
-  type Observable,
-  Subscription,
-  filter,
-  lastValueFrom,
-  merge,
-  of,
-  onErrorResumeNextWith,
-  takeUntil,
-  throwIfEmpty,
-  timer,
-} from 'rxjs'
+import { type Observable, lastValueFrom, of, throwIfEmpty } from 'rxjs'
 import { ChurnSet } from '../../common/base/churn-map.ts'
-import { promiseOf } from '../../common/base/promise-of.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { type StartCall, traceCall } from '../../common/handlers/trace-calls.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
 import { type ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
 import type { FailOperation } from '../../common/runtime/diagnostics.ts'
 import { CapturedContext } from '../../common/runtime/subscriber-context.ts'
-import { defaultScheduler } from '../../common/runtime/system.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { CallMeter } from '../../services/flow/call-meters.ts'
 import { type Flow, flowOf } from '../../services/flow/flow.ts'
 import { oneOf } from '../../services/flow/one-of.ts'
-import { synced } from '../../services/flow/synced.ts'
 import { publish } from '../../services/flow/publish.ts'
 import type { CallPolicy, History } from '../../services/flow/streams/calling/call-setup.ts'
 import { withoutStack } from '../../services/flow/streams/calling/calls.ts'
@@ -46,6 +32,7 @@ import {
   failAtOtherQueue,
 } from '../shared/service.ts'
 import { DecoupledEvents } from './decoupled-events.ts'
+import { FirstCalls } from './first-calls.ts'
 import { LateRequests } from './late-requests.ts'
 import { EVENT, REQUEST, bodyOf, forQueue, textOf } from './packets.ts'
 import { ParkedEvents, type ParkingClient, mayHaveTaken } from './parked-events.ts'
@@ -104,13 +91,7 @@ export class ServiceCaller {
   readonly #late = new LateRequests()
   readonly #events = new EventWindow()
   readonly #batches: EventBatches | undefined
-  /** Resolves when the first events may leave: see `#afterSync`. */
-  #synced: Promise<void> | undefined
-  /**
-   * The number of calls that await `#synced`. Once it is back at 0, events skip the `await`, so
-   * that a later request cannot overtake them.
-   */
-  #unsynced = 0
+  readonly #first: FirstCalls
 
   constructor(options: CallerOptions, service: string, client: Client) {
     const { node, timeoutMs = TIMEOUT_MS, graceMs = GRACE_MS } = options
@@ -121,18 +102,17 @@ export class ServiceCaller {
     this.#service = defineService(service)
     this.#meters = new PatternMeters(node, 'caller', service)
     this.#timing = { timeoutMs, graceMs }
-    this.#eventTiming = this.#timing
+    // The sender cannot retry a decoupled event, so let it outlast a short timeout and a connection
+    // reset.
+    this.#eventTiming = options.decoupled
+      ? { timeoutMs: Math.max(timeoutMs, TIMEOUT_MS), graceMs: Math.max(graceMs, GRACE_MS) }
+      : this.#timing
+    this.#first = new FirstCalls(node, client.parking.watch, service, this.#eventTiming.timeoutMs)
     const from = `${this.#flow.mesh.incarnation}-${++usersOf(node).senders}`
     this.#parked = new ParkedEvents(this.#flow, service, from, this.#events, client.parking)
     if (options.decoupled !== true) return
     this.decoupled = new DecoupledEvents(node, service, this.#events, this.#parked)
     this.#batches = new EventBatches(this.#flow.mesh.environment)
-    // The sender cannot retry a decoupled event, so let it outlast a short timeout and a connection
-    // reset.
-    this.#eventTiming = {
-      timeoutMs: Math.max(timeoutMs, TIMEOUT_MS),
-      graceMs: Math.max(graceMs, GRACE_MS),
-    }
   }
 
   /**
@@ -141,22 +121,11 @@ export class ServiceCaller {
    */
   send(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
     const request = this.#outgoingOf(packet, REQUEST)
-    if (this.#unsynced === 0 || this.#options.fanOut === true)
+    if (!this.#first.isHolding || this.#options.fanOut === true)
       return this.sendText(request, callback)
-    // Wait behind the first events, so that the request does not overtake them.
-    const { timeoutMs } = this.#timing
-    const endMs = defaultScheduler.now() + timeoutMs
-    const call = new Subscription()
-    const start = (): void => {
-      if (held.closed) return
-      held.unsubscribe()
-      const leftMs = Math.max(0, Math.round(endMs - defaultScheduler.now()))
-      call.add(this.sendText(request, callback, leftMs))
-    }
-    const held = defaultScheduler.schedule(start, timeoutMs)
-    call.add(held)
-    void this.#afterSync(false, start)
-    return () => call.unsubscribe()
+    return this.#first.holdRequest(this.#timing.timeoutMs, (leftMs) =>
+      this.sendText(request, callback, leftMs),
+    )
   }
 
   /**
@@ -181,7 +150,7 @@ export class ServiceCaller {
   close(err: ClusterError): void {
     for (const callback of this.#calls) callback({ err, isDisposed: true })
     this.#parked.close(err)
-    if (this.#unsynced === 0) this.#synced = undefined
+    this.#first.reset()
   }
 
   /** @param timeoutMs what is left of the timeout, if the request has already waited */
@@ -235,8 +204,8 @@ export class ServiceCaller {
       return Promise.reject(this.#naming(refusal, event))
     }
     const send = (startMs: number): Promise<void> =>
-      this.#mustSync(isToAll)
-        ? this.#afterSync(isToAll, () => this.#dispatch(event, isToAll, meter, startMs))
+      this.#first.mustWait(isToAll)
+        ? this.#first.hold(isToAll, () => this.#dispatch(event, isToAll, meter, startMs))
         : this.#dispatch(event, isToAll, meter, startMs)
     if (this.decoupled) return this.decoupled.add(event.text, meter, send)
     return send(meter.start()).catch((error: unknown) => Promise.reject(this.#naming(error, event)))
@@ -248,34 +217,6 @@ export class ServiceCaller {
     const route = pattern === given || kind === REQUEST ? pattern : this.#client.normalize(given)
     const text = textOf(pattern, bodyOf(undefined, packet, kind))
     return { pattern, route, subject: undefined, text, avoids: undefined }
-  }
-
-  /** Whether some instance has announced its patterns and queues. */
-  get #isAnnounced(): boolean {
-    return this.#client.parking.watch.forEvents?.ownersOf(this.#name, undefined) !== undefined
-  }
-
-  #mustSync(isToAll: boolean): boolean {
-    return this.#unsynced > 0 || (this.#synced === undefined && (isToAll || !this.#isAnnounced))
-  }
-
-  /**
-   * Holds the first events back, because a node that has just started knows neither the handlers'
-   * queues, nor the listeners that a fan-out event must reach.
-   */
-  async #afterSync<T>(isToAll: boolean, send: () => T | Promise<T>): Promise<T> {
-    this.#unsynced++
-    await (this.#synced ??= this.#sync(isToAll))
-    this.#unsynced--
-    return send()
-  }
-
-  #sync(isToAll: boolean): Promise<void> {
-    const { changes } = this.#client.parking.watch
-    const announced = changes.pipe(filter(() => !isToAll && this.#isAnnounced))
-    const enough = merge(announced, timer(this.#eventTiming.timeoutMs, defaultScheduler))
-    // The only error is that the node has closed, with which each event then fails by itself.
-    return promiseOf(synced(this.#options.node).pipe(takeUntil(enough), onErrorResumeNextWith()))
   }
 
   /** Sends an event to one instance of each queue, or else to all instances or to one. */
