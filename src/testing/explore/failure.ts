@@ -116,7 +116,8 @@ export function* failureAt(
     options === false
       ? unshrunk(firstRun, firstRun.violation, scenario.async)
       : yield* shrink(scenario, generated, firstRun.violation, options, progress)
-  const { plan, history, violation, runs, run } = shrunk
+  const { history, violation, runs, run } = shrunk
+  const plan = withoutEarlyCommands(shrunk.plan, run)
   const found = fullSize(firstRun, firstRun.violation)
   const whole = fullSize(run, violation)
   const size = sizeOf(plan, history)
@@ -352,4 +353,16 @@ function sizeOf(
   const commands = planCommands.length
   const events = faults + commands + sends + timers + calls
   return { events, faults, commands, sends, timers, ...(calls === 0 ? {} : { calls }) }
+}
+
+/**
+ * Removes the commands that came before their process had subscribed. They had no effect, and a
+ * replay of the line would fail for them once the bug is fixed.
+ */
+function withoutEarlyCommands(plan: Plan, { earlyCommands }: PlanOutcome): Plan {
+  const commands = plan.commands.filter(
+    ({ atMs, pid, name }) =>
+      !earlyCommands.some((one) => one.atMs === atMs && one.pid === pid && one.name === name),
+  )
+  return { ...plan, commands }
 }

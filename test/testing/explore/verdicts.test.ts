@@ -340,6 +340,14 @@ describe('a saved line', () => {
     expect(await warningsOf('100 command 1 pay 1; 200 crash 1; 210 restart 1; 210 command 1 pay 2', service(true))).toEqual([])
   })
 
+  it('of a failure has no command that came too early', async () => {
+    const commands = () => [0, 100].map((atMs) => ({ atMs, pid: 1, name: 'pay', args: atMs }))
+    const checks: Scenario['checks'] = (world) => world.check('late', () => rx.timer(150).pipe(rx.map(() => 'a bug')))
+    const scenario = { ...service(true), commands, checks, faults: false } as const
+    const { failure } = await explore({ scenario, seeds: 1, shrink: false, throwOnFailure: false, progress: false })
+    expect(failure!.plan.commands.map(({ atMs }) => atMs)).toEqual([100])
+  })
+
   it('may have any command if the scenario gives none, and passes although other seeds throw', async () => {
     expect(await warningsOf('0 command 1 checkout 1', { ...service(), commands: undefined })).toEqual([])
     const commands = () => JSON.parse('')
