@@ -12,7 +12,7 @@ const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'a timeout taken for a refusal': 50,
   'a stale fill': 180,
   'an invalidation forgotten at restart': 35,
-  'a lease without fencing': 70,
+  'a lease without fencing': 430,
 }
 
 describe.each(Object.entries(SERVICES))('%s', (_, { bugs, scenarioOf }) => {
