@@ -112,12 +112,12 @@ export function* failureAt(
           'Does it keep state between runs, or read a file or the real time?'),
     )
   }
-  const shrunk =
+  const smallest =
     options === false
       ? unshrunk(firstRun, firstRun.violation, scenario.async)
       : yield* shrink(scenario, generated, firstRun.violation, options, progress)
-  const { history, violation, runs, run } = shrunk
-  const plan = withoutEarlyCommands(shrunk.plan, run)
+  const shrunk = { ...smallest, plan: yield* withoutEarlyCommands(scenario, smallest) }
+  const { plan, history, violation, runs, run } = shrunk
   const found = fullSize(firstRun, firstRun.violation)
   const whole = fullSize(run, violation)
   const size = sizeOf(plan, history)
@@ -356,13 +356,19 @@ function sizeOf(
 }
 
 /**
- * Removes the commands that came before their process had subscribed. They had no effect, and a
- * replay of the line would fail for them once the bug is fixed.
+ * Removes the commands that came before their process had subscribed, because a replay would fail
+ * for them once the bug is fixed. They stay if the violation needs them: a check can read the plan.
  */
-function withoutEarlyCommands(plan: Plan, { earlyCommands }: PlanOutcome): Plan {
+function* withoutEarlyCommands(
+  scenario: Scenario,
+  { plan, run, violation }: ShrinkResult,
+): Runs<Plan> {
   const commands = plan.commands.filter(
     ({ atMs, pid, name }) =>
-      !earlyCommands.some((one) => one.atMs === atMs && one.pid === pid && one.name === name),
+      !run.earlyCommands.some((one) => one.atMs === atMs && one.pid === pid && one.name === name),
   )
-  return { ...plan, commands }
+  if (commands.length === plan.commands.length) return plan
+  const { violation: again } = yield* planRun(scenario, { ...plan, commands }, {})
+  const isSame = again?.check === violation.check && again.detail === violation.detail
+  return isSame ? { ...plan, commands } : plan
 }
