@@ -112,11 +112,10 @@ export function* failureAt(
           'Does it keep state between runs, or read a file or the real time?'),
     )
   }
-  const smallest =
+  const shrunk =
     options === false
       ? unshrunk(firstRun, firstRun.violation, scenario.async)
       : yield* shrink(scenario, generated, firstRun.violation, options, progress)
-  const shrunk = { ...smallest, plan: yield* withoutEarlyCommands(scenario, smallest) }
   const { plan, history, violation, runs, run } = shrunk
   const found = fullSize(firstRun, firstRun.violation)
   const whole = fullSize(run, violation)
@@ -353,22 +352,4 @@ function sizeOf(
   const commands = planCommands.length
   const events = faults + commands + sends + timers + calls
   return { events, faults, commands, sends, timers, ...(calls === 0 ? {} : { calls }) }
-}
-
-/**
- * Removes the commands that came before their process had subscribed, because a replay would fail
- * for them once the bug is fixed. They stay if the violation needs them: a check can read the plan.
- */
-function* withoutEarlyCommands(
-  scenario: Scenario,
-  { plan, run, violation }: ShrinkResult,
-): Runs<Plan> {
-  const commands = plan.commands.filter(
-    ({ atMs, pid, name }) =>
-      !run.earlyCommands.some((one) => one.atMs === atMs && one.pid === pid && one.name === name),
-  )
-  if (commands.length === plan.commands.length) return plan
-  const { violation: again } = yield* planRun(scenario, { ...plan, commands }, {})
-  const isSame = again?.check === violation.check && again.detail === violation.detail
-  return isSame ? { ...plan, commands } : plan
 }

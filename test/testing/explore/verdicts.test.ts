@@ -340,14 +340,16 @@ describe('a saved line', () => {
     expect(await warningsOf('100 command 1 pay 1; 200 crash 1; 210 restart 1; 210 command 1 pay 2', service(true))).toEqual([])
   })
 
-  it('of a failure has no command that came too early, unless its check needs that', async () => {
+  it('of a shrunk failure has no command that came too early, unless its check needs that', async () => {
     const commands = () => [0, 100].map((atMs) => ({ atMs, pid: 1, name: 'pay', args: atMs }))
     const checks: Scenario['checks'] = (world) => world.check('late', () => rx.timer(150).pipe(rx.map(() => 'a bug')))
     const scenario = { ...service(true), commands, checks, faults: false } as const
-    const { failure } = await explore({ scenario, seeds: 1, shrink: false, throwOnFailure: false, progress: false })
+    const search = { seeds: 1, shrink: { runs: 0 }, throwOnFailure: false, progress: false } as const
+    const { failure } = await explore({ scenario, ...search })
     expect(failure!.plan.commands.map(({ atMs }) => atMs)).toEqual([100])
+    expect([failure!.found.commands, failure!.whole.commands]).toEqual([2, 1])
     const needsBoth: Scenario['checks'] = (world, plan) => (plan.commands.length === 2 ? checks(world, plan) : undefined)
-    const needed = await explore({ scenario: { ...scenario, checks: needsBoth }, seeds: 1, shrink: false, throwOnFailure: false, progress: false })
+    const needed = await explore({ scenario: { ...scenario, checks: needsBoth }, ...search })
     expect(needed.failure!.plan.commands).toHaveLength(2)
   })
 

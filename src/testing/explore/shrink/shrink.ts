@@ -262,9 +262,25 @@ class Shrinker {
   /**
    * Builds the result. Its causal history is traced back from the outputs that the violation needs.
    */
-  *#finish(best: FailingRun): Runs<ShrinkResult> {
+  *#finish(smallest: FailingRun): Runs<ShrinkResult> {
+    const best = yield* this.#withoutEarlyCommands(smallest)
     this.#endBy(STAGE_ENDS.outputs)
     return this.#resultOf(best, yield* this.#neededOutputs(best))
+  }
+
+  /**
+   * Removes the commands that came before their process had subscribed, even if the budget is
+   * spent. `replay` would reject the plan for them once the bug is fixed.
+   */
+  *#withoutEarlyCommands(best: FailingRun): Runs<FailingRun> {
+    const { plan, earlyCommands } = best.run
+    const commands = plan.commands.filter(
+      ({ atMs, pid }) => !earlyCommands.some((early) => early.atMs === atMs && early.pid === pid),
+    )
+    if (commands.length === plan.commands.length) return best
+    this.#endBy(Infinity)
+    this.#runsLeft = Math.max(1, this.#runsLeft)
+    return (yield* this.#run({ ...plan, commands })) ?? best
   }
 
   /** Shrinks the schedule of a failure, within the fault period of the original plan. */
