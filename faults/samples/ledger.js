@@ -38,6 +38,7 @@ const BLIND_MS_MAX = 15_000
  * @property {Life} instance
  * @property {number} readyMs
  * @property {number} closedMs Infinity unless the server or the proxy has closed it
+ * @property {number} [abandonedMs] when its own page closed it
  * @property {number} [retryMs] how long a light client then waits to reconnect
  * @property {number[]} heard
  * @property {number[]} gapsMs
@@ -91,6 +92,12 @@ export class Client {
     Object.assign(stream, { closedMs, retryMs })
   }
 
+  /** @param {number} atMs when its page closed the stream */
+  abandoned(atMs) {
+    const stream = this.streams.at(-1)
+    if (stream !== undefined) stream.abandonedMs ??= atMs
+  }
+
   /** Returns how long it had no stream after one was closed. @param {Stream} stream */
   blindMsAfter(stream) {
     const next = this.streams[this.streams.indexOf(stream) + 1]
@@ -98,8 +105,8 @@ export class Client {
   }
 
   /** Returns the time until which a stream should have lasted. @param {Stream} stream */
-  endOf({ instance }) {
-    return Math.min(this.leftMs, instance.endMs)
+  endOf({ instance, abandonedMs = Infinity }) {
+    return Math.min(this.leftMs, instance.endMs, abandonedMs)
   }
 }
 
@@ -240,8 +247,10 @@ export class Ledger {
       if (atMs === Infinity) {
         // A page may replace a silent stream by itself, without an error.
         const replacedMs = client.streams[index + 1]?.readyMs ?? Infinity
-        if (instance.endMs + BLIND_MS_MAX < Math.min(replacedMs, client.leftMs))
-          yield { symptom: 'blind', atMs: instance.endMs, detail: `${detail}, which hangs` }
+        const wokenMs = instance.pause?.toMs ?? 0
+        const fromMs = Math.min(instance.endMs, Math.max(stream.abandonedMs ?? Infinity, wokenMs))
+        if (fromMs + BLIND_MS_MAX < Math.min(replacedMs, client.leftMs))
+          yield { symptom: 'blind', atMs: fromMs, detail: `${detail}, which hangs` }
       } else if (atMs < instance.endMs) {
         yield { symptom: 'disconnected', atMs, detail }
       } else if (!instance.isKilled && retryMs > DEPLOY_RETRY_MS_MAX) {

@@ -2,16 +2,24 @@
 /** Tabs of Chromium, which run the page of a sample. */
 import { chromiumPath } from '../visible/cluster.js'
 
-/** Small, because Chromium draws without a GPU. */
-const VIEWPORT = { width: 320, height: 240 }
-/** Runs in a tab before its page, and reports its connections and the lines of the board. */
+/**
+ * Runs in a tab before its page, and reports its connections and the lines of the board. It also
+ * hides the page: without a GPU, drawing six tabs takes a whole core from the servers.
+ */
 const OBSERVER = `
   window.report = (type, value) => void record(type, Date.now(), value)
+  const hidden = new CSSStyleSheet()
+  hidden.insertRule('html { display: none }')
+  document.adoptedStyleSheets = [hidden]
   window.EventSource = class extends EventSource {
     constructor(url) {
       super(url)
       this.addEventListener('open', () => report('open', document.cookie))
       this.addEventListener('error', () => report('closed'))
+    }
+    close() {
+      report('abandoned')
+      super.close()
     }
   }
   new MutationObserver((changes) => {
@@ -33,7 +41,7 @@ export async function openBrowser(url, fleet) {
 
     /** Resolves once the tab's first stream is ready. @param {import('./ledger.js').Client} client */
     async openTab(client) {
-      const page = await browser.newPage({ viewport: VIEWPORT })
+      const page = await browser.newPage()
       page.on('pageerror', ({ message }) => problems.push(`a page has thrown: ${message}`))
       /** @type {(value?: unknown) => void} */
       let onReady
@@ -42,6 +50,7 @@ export async function openBrowser(url, fleet) {
       const record = (type, atMs, value) => {
         if (type === 'open') onReady(client.opened(fleet.instanceBehind(value), atMs))
         else if (type === 'closed') client.closed(atMs)
+        else if (type === 'abandoned') client.abandoned(atMs)
         else if (type === 'gap') client.toldOfGap(atMs)
         else client.heard(Number(value))
       }

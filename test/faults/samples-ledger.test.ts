@@ -93,6 +93,20 @@ it('lets a page replace the stream of a paused instance', () => {
   expect(symptomsOf({}, hearing(upTo(0, 20), life({ endMs: 20_000 })))).toEqual(['blind (1)'])
 })
 
+it('expects nothing more of a stream that its page has closed, but wants a replay by the next', () => {
+  const paused = life({ pause: { fromMs: 5_000, toMs: 20_000 } })
+  const leaving = (ids: number[]) => (tab: Client) => {
+    hearing(upTo(0, 5), paused)(tab)
+    tab.abandoned(10_000)
+    if (ids.length === 0) return
+    tab.opened(paused, 26_000)
+    hear(tab, ids)
+  }
+  expect(symptomsOf({ retains: 15 }, leaving(upTo(12, 30)))).toEqual([])
+  expect(symptomsOf({ retains: 15 }, leaving(upTo(14, 30)))).toEqual(['not replayed (1)'])
+  expect(symptomsOf({ retains: 15 }, leaving([]))).toEqual(['blind (1)'])
+})
+
 it('wants a gap soon after what a killed instance has not sent', () => {
   const killed = life({ endMs: 9_500, isKilled: true })
   const toldAt = (atMs: number) => (tab: Client) => {
