@@ -1,6 +1,6 @@
 import { type ClusterNode, definePresence, defineTopic, listen, onOneNode } from 'rx-cluster'
 import { presenceList, publish, retryBackoff, track } from 'rx-cluster'
-import { auditTime, ignoreElements, interval, map, merge, of, shareReplay } from 'rxjs'
+import { ignoreElements, interval, map, merge, of, shareReplay, throttleTime } from 'rxjs'
 import { z } from 'zod'
 
 const Room = z.enum(['lobby', 'help', 'random'])
@@ -42,7 +42,7 @@ export function visitsOf(node: ClusterNode) {
 
 function usersOf(node: ClusterNode, room: string) {
   return presenceList(node, Online, { key: room }).pipe(
-    auditTime(200),
+    throttleTime(1_000, undefined, { trailing: true }),
     map((entries) => entries.map(({ value }) => value)),
     map((names) => [...new Set(names)].toSorted()),
     map((users) => ({ users: users.slice(0, 50), count: users.length })),

@@ -25,6 +25,13 @@ priceFeed(node).subscribe()
 const UNREAD_BYTES_MAX = 256 * 1024
 const stopping = new ReplaySubject<void>()
 
+/** Collects the writes of the next 100 ms, because a system call for each one is slow. */
+function beginBatch(response: ServerResponse): void {
+  if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
+  response.cork()
+  setTimeout(() => response.uncork(), 100)
+}
+
 function sendEvents(response: ServerResponse, events: Observable<unknown>): void {
   response.setHeader('connection', 'close')
   response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
@@ -33,8 +40,8 @@ function sendEvents(response: ServerResponse, events: Observable<unknown>): void
   const ended = merge(fromEvent(response, 'close'), stopping)
   events.pipe(takeUntil(ended)).subscribe({
     next: (event) => {
-      if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
-      else response.write(`data: ${JSON.stringify(event)}\n\n`)
+      if (!response.writableCorked) beginBatch(response)
+      response.write(`data: ${JSON.stringify(event)}\n\n`)
     },
     error: (error: Error) => {
       console.error(error.message)
