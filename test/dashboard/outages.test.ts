@@ -28,10 +28,12 @@ it('shows each crashed instance until one of its name replaces it', { tags: 'slo
     deployment.join(4, named('mailer'))
     expect(downAfter(5_000)).toHaveLength(2)
     deployment.close(three)
+    deployment.join(5, named('orders'))
+    expect(downAfter(5_000)).toHaveLength(2)
     deployment.join(6, named('orders'))
     expect(downAfter(5_000)).toHaveLength(1)
     deployment.join(7, named('orders'))
-    expect([downAfter(5_000), after(0).nodes.length]).toEqual([[], 3])
+    expect([downAfter(5_000), after(0).nodes.length]).toEqual([[], 4])
   })
 })
 

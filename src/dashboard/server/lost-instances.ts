@@ -19,6 +19,11 @@ interface Instance {
   readonly answeredMs: number
   /** When it first answered. Undefined once it has replaced another. */
   newSinceMs: number | undefined
+  /**
+   * How many new instances it needs once it is lost: one for itself, and one for each of its name
+   * that has closed since, because a restart of another replaces nothing.
+   */
+  missing: number
 }
 
 /** Decides when the dashboard drops an instance that has left its peers. */
@@ -35,12 +40,19 @@ export class LostInstances {
     if (this.#removed.delete(pid)) this.#closed.delete(pid)
     const name = status === undefined ? null : status.process?.name
     const { newSinceMs } = this.#instances.get(pid) ?? { newSinceMs: nowMs }
-    this.#instances.set(pid, { name, answeredMs: nowMs, newSinceMs })
+    this.#instances.set(pid, { name, answeredMs: nowMs, newSinceMs, missing: 1 })
   }
 
   /** Records that an instance has said goodbye. */
   closed(pid: Pid): void {
-    if (this.#instances.has(pid)) this.#closed.add(pid)
+    const instance = this.#instances.get(pid)
+    if (instance === undefined || this.#closed.has(pid)) return
+    this.#closed.add(pid)
+    const lost = [...this.#removed]
+      .filter((one) => !this.#closed.has(one))
+      .map((one) => this.#instances.get(one))
+      .find((one) => one?.name === instance.name)
+    if (lost !== undefined) lost.missing++
   }
 
   /** Forgets and returns the removed instances that were closed, replaced, or lost long ago. */
@@ -48,18 +60,20 @@ export class LostInstances {
     return [...this.#removed].filter((pid) => {
       const instance = this.#instances.get(pid)
       const isLost = instance && !this.#closed.has(pid) && nowMs < instance.answeredMs + LOST_MS
-      if (isLost && !this.#takeReplacement(instance)) return false
+      if (isLost && !this.#isReplaced(instance)) return false
       for (const one of [this.#instances, this.#closed, this.#removed]) one.delete(pid)
       return true
     })
   }
 
-  /** Returns whether a newer instance replaces a lost one. Each replaces at most one. */
-  #takeReplacement(lost: Instance): boolean {
-    const replacement = [...this.#instances.values()].find(
-      ({ name, newSinceMs = -Infinity }) => name === lost.name && newSinceMs > lost.answeredMs,
-    )
-    if (replacement !== undefined) replacement.newSinceMs = undefined
-    return replacement !== undefined
+  /** Returns whether newer instances have replaced a lost one. Each counts only once. */
+  #isReplaced(lost: Instance): boolean {
+    for (const instance of this.#instances.values()) {
+      const { name, newSinceMs = -Infinity } = instance
+      if (name !== lost.name || newSinceMs <= lost.answeredMs) continue
+      instance.newSinceMs = undefined
+      if (--lost.missing === 0) return true
+    }
+    return false
   }
 }
