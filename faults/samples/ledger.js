@@ -38,7 +38,7 @@ const BLIND_MS_MAX = 15_000
  * @property {Life} instance
  * @property {number} readyMs
  * @property {number} closedMs Infinity unless the server or the proxy has closed it
- * @property {number} [abandonedMs] when its own page closed it
+ * @property {number} [abandonedMs] when its own page closed it, because its instance was paused
  * @property {number} [retryMs] how long a light client then waits to reconnect
  * @property {number[]} heard
  * @property {number[]} gapsMs
@@ -92,10 +92,12 @@ export class Client {
     Object.assign(stream, { closedMs, retryMs })
   }
 
-  /** @param {number} atMs when its page closed the stream */
+  /** Notes that its page has closed the stream. Only a pause excuses that. @param {number} atMs */
   abandoned(atMs) {
     const stream = this.streams.at(-1)
-    if (stream !== undefined) stream.abandonedMs ??= atMs
+    const pause = stream?.instance.pause
+    if (stream && pause && pause.fromMs < atMs && atMs < pause.toMs + LATE_MS)
+      stream.abandonedMs ??= atMs
   }
 
   /** Returns how long it had no stream after one was closed. @param {Stream} stream */
@@ -245,7 +247,7 @@ export class Ledger {
       const { instance, closedMs: atMs, retryMs = 0 } = stream
       const detail = `a ${client.kind} of ${instance.name}`
       if (atMs === Infinity) {
-        // A page may replace a silent stream by itself, without an error.
+        // A page may replace a stream by itself, without an error.
         const replacedMs = client.streams[index + 1]?.readyMs ?? Infinity
         const wokenMs = instance.pause?.toMs ?? 0
         const fromMs = Math.min(instance.endMs, Math.max(stream.abandonedMs ?? Infinity, wokenMs))

@@ -95,8 +95,8 @@ it('lets a page replace the stream of a paused instance', () => {
 
 it('expects nothing more of a stream that its page has closed, but wants a replay by the next', () => {
   const paused = life({ pause: { fromMs: 5_000, toMs: 20_000 } })
-  const leaving = (ids: number[]) => (tab: Client) => {
-    hearing(upTo(0, 5), paused)(tab)
+  const leaving = (ids: number[], first = paused) => (tab: Client) => {
+    hearing(upTo(0, 5), first)(tab)
     tab.abandoned(10_000)
     if (ids.length === 0) return
     tab.opened(paused, 26_000)
@@ -105,6 +105,7 @@ it('expects nothing more of a stream that its page has closed, but wants a repla
   expect(symptomsOf({ retains: 15 }, leaving(upTo(12, 30)))).toEqual([])
   expect(symptomsOf({ retains: 15 }, leaving(upTo(14, 30)))).toEqual(['not replayed (1)'])
   expect(symptomsOf({ retains: 15 }, leaving([]))).toEqual(['blind (1)'])
+  expect(symptomsOf({ retains: 15 }, leaving(upTo(12, 30), life()))).toEqual(['lost (7)'])
 })
 
 it('wants a gap soon after what a killed instance has not sent', () => {
