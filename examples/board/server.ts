@@ -47,7 +47,10 @@ function sendEvents(response: ServerResponse, events: Observable<unknown>): void
       console.error(error.message)
       response.destroy()
     },
-    complete: () => response.end(),
+    complete: () => {
+      response.uncork()
+      response.end()
+    },
   })
 }
 
