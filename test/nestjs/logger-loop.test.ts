@@ -63,3 +63,14 @@ it('ends the log although other events keep succeeding', () =>
     for (const index of upTo(40)) await Promise.all([emit('paid', index), world.sleep(500)])
     expect(logged).toHaveLength(1)
   }))
+
+it('ends the log although each line reaches three instances without a handler', () =>
+  simulated(async (world) => {
+    const { emit } = clientOf(world, { service: 'billing', fanOut: true })
+    const logged = captureLog(() => void emit('log', 1))
+    for (const pid of [2, 3, 4]) listening(world, pid, 'paid')
+    await world.sleep(500)
+    void emit('log', 1)
+    for (const index of upTo(20)) await Promise.all([emit('paid', index), world.sleep(500)])
+    expect(logged).toHaveLength(3)
+  }))

@@ -3,6 +3,7 @@ import { ClusterServer } from 'rx-cluster/nestjs'
 import { simulateAsync } from 'rx-cluster/testing'
 import { firstValueFrom, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { Routes } from '../../src/nestjs/shared/routes.ts'
 import { captureLog, clientOf, listening, simulated, upTo } from './simulated.ts'
 
 const sorted = (...instances: { heard: unknown[] }[]) => instances.flatMap(({ heard }) => heard as number[]).toSorted((a, b) => a - b)
@@ -146,18 +147,70 @@ it('loses no waiting event if another service of its queue starts', () =>
     expect(sorted(first, second)).toEqual(upTo(701))
   }))
 
-it('hands events over to a member of their queue that starts during the close', () =>
+it.each([false, true])('hands events over to a member of their queue that starts during the close; among events that stay: %s', (hasOwn) =>
   simulated(async (world) => {
     listening(world, 3, 'paid', { queue: 'us' })
     const handled: number[] = []
     const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1 }))
     server.addHandler('paid', (value) => firstValueFrom(timer(1_000)).then(() => handled.push(value)), true, { queue: 'eu' })
+    server.addHandler('clear', async () => {}, true, { queue: '' })
     world.as(2, () => server.listen(() => {}))
     const { emit } = clientOf(world, {})
-    await Promise.all(upTo(30).map((index) => emit('paid', index)))
+    for (const index of upTo(30)) {
+      await emit('paid', index)
+      if (hasOwn) await emit('clear', index)
+    }
     const closed = world.as(2, () => server.close())
     await world.sleep(1_000)
     const next = listening(world, 4, 'paid', { queue: 'eu' })
     await closed
     expect(sorted({ heard: handled }, next)).toEqual(upTo(30))
   }))
+
+it('hands no event over to an instance outside its queue, which may stall', { tags: 'slow' }, () =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const handled: number[] = []
+    const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing' }))
+    server.addHandler('paid', (value) => firstValueFrom(timer(6_000)).then(() => handled.push(value)), true, { queue: 'eu' })
+    world.as(2, () => server.listen(() => {}))
+    for (const pid of [4, 5]) listening(world, pid, 'paid', { queue: 'us' })
+    const { emit } = clientOf(world, {})
+    await world.sleep(500)
+    await Promise.all(upTo(2_500).map((index) => emit('paid', index)))
+    const next = listening(world, 3, 'paid', { queue: 'eu' })
+    await world.sleep(100)
+    const closed = world.as(2, () => server.close())
+    await world.sleep(50)
+    for (const pid of [4, 5]) world.pause(pid)
+    await closed
+    expect([sorted({ heard: handled }, next), logged]).toEqual([upTo(2_500), []])
+  }))
+
+it.each([false, true])('reports each event that a closing service fails to take from a shared queue; decoupled: %s', (decoupled) =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const first = listening(world, 2, 'paid', { queue: 'invoices' }, { service: 'a' })
+    listening(world, 4, 'paid', { queue: 'other' }, { service: 'a' })
+    const second = listening(world, 3, 'paid', { queue: 'invoices' }, { service: 'b' })
+    const { emit, client } = clientOf(world, { decoupled })
+    await world.sleep(500)
+    const outcomes = []
+    for (const index of upTo(100)) {
+      outcomes.push(emit('paid', index))
+      if (index === 50) void world.as(2, () => first.server.close())
+      await world.sleep(1)
+    }
+    const failed = (await Promise.all(outcomes)).filter((outcome) => outcome !== 'ok').length
+    await world.sleep(10_000)
+    await world.as(1, () => client.close())
+    const counted = logged.reduce((sum, line) => sum + Number(/(\d+) events?/.exec(line)?.[1] ?? 1), 0)
+    expect(sorted(first, second).length + (decoupled ? counted : failed)).toBe(100)
+  }))
+
+it('gives a queue to no service whose pattern has yet to arrive', () => {
+  const key = `${'0'.repeat(16)}paid`
+  const entries = [['a', `q${key}`], ['b', `q${key}`], ['b', 'epaid']]
+  const routes = new Routes(entries.map(([service, text]) => ({ key: service, pid: service === 'a' ? 2 : 3, value: [text] })) as never)
+  expect(routes.firstInQueue(key)).toBe('b')
+})

@@ -37,8 +37,8 @@ export type Leave = 'now' | 'later' | 'stays'
 
 interface Queue {
   /** The events that `lend` has passed over. They are older than `waiting`, and run first. */
-  readonly staying: RingQueue<WaitingEvent>
-  readonly waiting: RingQueue<WaitingEvent>
+  staying: RingQueue<WaitingEvent>
+  waiting: RingQueue<WaitingEvent>
   bytes: number
   unconfirmed: number
   running: number
@@ -95,6 +95,19 @@ export class EventQueues {
     return true
   }
 
+  /** Returns the event that `lend` would remove. */
+  peek(leaveOf: (text: string) => Leave): WaitingEvent | undefined {
+    for (const { staying, waiting } of this.#queues.values()) {
+      for (let next = waiting.at(0); next?.confirm; next = waiting.at(0)) {
+        const leave = leaveOf(next.text)
+        if (leave === 'later') break
+        if (leave === 'now') return next
+        staying.push(waiting.shift() as WaitingEvent)
+      }
+    }
+    return undefined
+  }
+
   /**
    * Removes a waiting event, so that it can be handed over to another instance.
    * @returns the event and a callback that drops or requeues it; undefined if none may leave now
@@ -102,18 +115,21 @@ export class EventQueues {
   lend(
     leaveOf: (text: string) => Leave,
   ): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
+    const event = this.peek(leaveOf)
+    if (event === undefined) return undefined
+    const queue = this.#queueOf(event.sender)
+    this.#shift(queue, queue.waiting)
+    return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
+  }
+
+  /** Lets `lend` look again at the events that it has passed over. */
+  reconsider(): void {
     for (const queue of this.#queues.values()) {
-      const stayer = queue.staying.at(0)
-      if (stayer !== undefined && leaveOf(stayer.text) === 'now')
-        return this.#lendFrom(queue, queue.staying)
-      for (let next = queue.waiting.at(0); next?.confirm; next = queue.waiting.at(0)) {
-        const leave = leaveOf(next.text)
-        if (leave === 'later') break
-        if (leave === 'now') return this.#lendFrom(queue, queue.waiting)
-        queue.staying.push(queue.waiting.shift() as WaitingEvent)
-      }
+      const { staying, waiting } = queue
+      while (waiting.length > 0) staying.push(waiting.shift() as WaitingEvent)
+      queue.waiting = staying
+      queue.staying = waiting
     }
-    return undefined
   }
 
   /** Drops the waiting events. Call the pending callbacks from `lend` first. */
@@ -122,11 +138,6 @@ export class EventQueues {
       while (lengthOf(queue) > 0) this.#shift(queue).call.end()
     }
     this.#size.next(0)
-  }
-
-  #lendFrom(queue: Queue, from: RingQueue<WaitingEvent>): ReturnType<EventQueues['lend']> {
-    const event = this.#shift(queue, from)
-    return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
   }
 
   #drop({ call }: WaitingEvent): void {

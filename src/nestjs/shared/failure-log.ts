@@ -42,7 +42,10 @@ export class FailureLog {
     this.#report = this.#later(() => this.flush()) ?? Subscription.EMPTY
   }
 
-  /** Logs the rest of the failures so far, and lets the next one be logged at once. */
+  /**
+   * Lets the next failure be logged at once. It also logs the failures that no line has counted,
+   * unless they are so few that they may be a line's own events: those wait for the next line.
+   */
   succeeded(): void {
     if (!this.#isFailing || defaultScheduler.now() - this.#loggedMs < ECHO_MS) return
     this.#isFailing = false

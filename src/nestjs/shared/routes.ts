@@ -176,6 +176,11 @@ export class Routes {
     return this.#firstInQueue.get(key)
   }
 
+  /** Returns whether another service is in a queue too. */
+  isShared(service: string, key: string): boolean {
+    return [...this.#services].some(([name, { routes }]) => name !== service && routes.has(key))
+  }
+
   /** @param pattern a pattern or a queue's key, or undefined for all instances */
   ownersOf(service: string, pattern: string | undefined): Route['owners'] | undefined {
     const announced = this.#services.get(service)
@@ -220,7 +225,7 @@ export class Routes {
       const members = new Set(keys.flatMap((key) => [...(routes.get(key) as Route).owners.keys()]))
       const handling = [...(routes.get(pattern)?.owners.keys() ?? [])]
       if (handling.some((pid) => !members.has(pid))) queues.delete(pattern)
-      else
+      else if (handling.length > 0)
         for (const key of keys) this.#firstInQueue.set(key, this.#firstInQueue.get(key) ?? service)
     }
   }
