@@ -113,3 +113,16 @@ it('keeps both outages of a node, each with its gravest text', { tags: 'slow' },
     expect(texts.filter((text) => text.includes('failing'))).toEqual([0, 1].map(() => expect.stringMatching(/^100% /)))
   })
 })
+
+it('keeps a crash although another instance restarts soon afterwards', () => {
+  deploy((deployment) => {
+    const [one, two] = deployment.joinAll([1, 2, 3], named('orders'))
+    const { downAfter } = watch(deployment)
+    deployment.kill(one)
+    deployment.listed = [2, 3, 4]
+    downAfter(3_000)
+    deployment.close(two)
+    deployment.join(4, named('orders'))
+    expect(downAfter(25_000)).toEqual([one.node.pid])
+  })
+})

@@ -20,8 +20,8 @@ interface Instance {
   /** When it first answered. Undefined once it has replaced another. */
   newSinceMs: number | undefined
   /**
-   * How many new instances it needs once it is lost: one for itself, and one for each of its name
-   * that has closed since, because a restart of another replaces nothing.
+   * How many new instances it takes to replace it: 0 while it answers, and otherwise one for itself,
+   * and one for each of its name that has closed since.
    */
   missing: number
 }
@@ -35,12 +35,14 @@ export class LostInstances {
 
   note({ pid, state, status }: NodeView, nowMs: number): void {
     if (state === 'removed') this.#removed.add(pid)
-    if (state === 'removed' || state === 'connecting' || hasFailed(state)) return
-    if (state === 'no data' && this.#instances.has(pid)) return
+    const known = this.#instances.get(pid)
+    const isSilent = state === 'removed' || hasFailed(state)
+    if (isSilent && known !== undefined) known.missing ||= 1
+    if (isSilent || state === 'connecting' || (state === 'no data' && known !== undefined)) return
     if (this.#removed.delete(pid)) this.#closed.delete(pid)
     const name = status === undefined ? null : status.process?.name
-    const { newSinceMs } = this.#instances.get(pid) ?? { newSinceMs: nowMs }
-    this.#instances.set(pid, { name, answeredMs: nowMs, newSinceMs, missing: 1 })
+    const { newSinceMs } = known ?? { newSinceMs: nowMs }
+    this.#instances.set(pid, { name, answeredMs: nowMs, newSinceMs, missing: 0 })
   }
 
   /** Records that an instance has said goodbye. */
@@ -48,11 +50,10 @@ export class LostInstances {
     const instance = this.#instances.get(pid)
     if (instance === undefined || this.#closed.has(pid)) return
     this.#closed.add(pid)
-    const lost = [...this.#removed]
-      .filter((one) => !this.#closed.has(one))
-      .map((one) => this.#instances.get(one))
-      .find((one) => one?.name === instance.name)
-    if (lost !== undefined) lost.missing++
+    for (const [other, lost] of this.#instances) {
+      if (lost.missing === 0 || lost.name !== instance.name || this.#closed.has(other)) continue
+      return void lost.missing++
+    }
   }
 
   /** Forgets and returns the removed instances that were closed, replaced, or lost long ago. */
