@@ -74,3 +74,14 @@ it('ends the log although each line reaches three instances without a handler', 
     for (const index of upTo(20)) await Promise.all([emit('paid', index), world.sleep(500)])
     expect(logged).toHaveLength(3)
   }))
+
+it('names an unknown pattern a minute after a flood of others', () =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const { emit } = clientOf(world, { service: 'billing' })
+    listening(world, 2, 'paid')
+    for (const index of upTo(33)) await emit(`unknown ${index}`, 1)
+    await world.sleep(61_000)
+    await emit('typo', 1)
+    expect(logged.at(-1)).toContain('"typo"')
+  }))

@@ -3,7 +3,6 @@ import { ClusterServer } from 'rx-cluster/nestjs'
 import { simulateAsync } from 'rx-cluster/testing'
 import { firstValueFrom, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { Routes } from '../../src/nestjs/shared/routes.ts'
 import { captureLog, clientOf, listening, simulated, upTo } from './simulated.ts'
 
 const sorted = (...instances: { heard: unknown[] }[]) => instances.flatMap(({ heard }) => heard as number[]).toSorted((a, b) => a - b)
@@ -208,9 +207,55 @@ it.each([false, true])('reports each event that a closing service fails to take 
     expect(sorted(first, second).length + (decoupled ? counted : failed)).toBe(100)
   }))
 
-it('gives a queue to no service whose pattern has yet to arrive', () => {
-  const key = `${'0'.repeat(16)}paid`
-  const entries = [['a', `q${key}`], ['b', `q${key}`], ['b', 'epaid']]
-  const routes = new Routes(entries.map(([service, text]) => ({ key: service, pid: service === 'a' ? 2 : 3, value: [text] })) as never)
-  expect(routes.firstInQueue(key)).toBe('b')
-})
+it.each([['paid', 'mail'], ['mail', 'paid']])('keeps only the events of a paused queue at a close; %s before %s', (...patterns) =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const started: Record<string, number> = { paid: 0, mail: 0 }
+    const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1 }))
+    const handler = (pattern: string) => () => (started[pattern]!++, firstValueFrom(timer(1_000)))
+    server.addHandler('paid', handler('paid'), true, { queue: 'eu' })
+    server.addHandler('mail', handler('mail'), true)
+    world.as(2, () => server.listen(() => {}))
+    const { emit } = clientOf(world, { service: 'billing' })
+    for (const pattern of patterns) await Promise.all(upTo(pattern === 'paid' ? 4 : 30).map((index) => emit(pattern, index)))
+    listening(world, 3, 'paid', { queue: 'eu' })
+    const healthy = listening(world, 4, 'mail')
+    await world.sleep(100)
+    world.pause(3)
+    await world.sleep(2_900)
+    await world.as(2, () => server.close())
+    expect([started['paid'], started['mail']! + healthy.heard.length, logged]).toEqual([4, 30, []])
+  }))
+
+it('fails no emit of a client with `service` when that service leaves a shared queue', () =>
+  simulated(async (world) => {
+    const first = listening(world, 2, 'paid', { queue: 'invoices' }, { service: 'a' })
+    listening(world, 4, 'paid', { queue: 'other' }, { service: 'a' })
+    listening(world, 3, 'paid', { queue: 'invoices' }, { service: 'b' })
+    const { emit } = clientOf(world, { service: 'a' })
+    await world.sleep(500)
+    const outcomes = []
+    for (const index of upTo(100)) {
+      outcomes.push(emit('paid', index))
+      if (index === 50) void world.as(2, () => first.server.close())
+      await world.sleep(1)
+    }
+    expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['ok']))
+  }))
+
+it.each([3, 4])('hands no event over to a paused instance; paused: %i', (paused) =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const handled: number[] = []
+    const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1 }))
+    server.addHandler('mail', (value) => firstValueFrom(timer(1_000)).then(() => handled.push(value)), true)
+    world.as(2, () => server.listen(() => {}))
+    const { emit } = clientOf(world, {})
+    await Promise.all(upTo(30).map((index) => emit('mail', index)))
+    const others = [3, 4].map((pid) => listening(world, pid, 'mail'))
+    await world.sleep(100)
+    world.pause(paused)
+    await world.as(2, () => server.close())
+    expect([sorted({ heard: handled }, ...others), logged]).toEqual([upTo(30), []])
+    expect(world.as(7 - paused, (node) => node.stats().calls!.filter(({ failed }) => failed > 0))).toEqual([])
+  }))

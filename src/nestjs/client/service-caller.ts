@@ -257,7 +257,8 @@ export class ServiceCaller {
     const callOf = this.#batches?.sharing(route, own) ?? own
     const needed = queue ?? (subject === undefined ? undefined : route)
     const budget = queue === undefined ? '' : hashOfQueue(queue)
-    return this.#parked.send({ pattern: needed, budget, text: event.text }, meter, startMs, callOf)
+    const sent = { pattern: needed, budget, isByPattern: subject !== undefined, text: event.text }
+    return this.#parked.send(sent, meter, startMs, callOf)
   }
 
   /**

@@ -2,6 +2,8 @@
 import { BehaviorSubject, type Observable } from 'rxjs'
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { EVENT_BYTES } from '../shared/event-window.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { Packet } from '../shared/service.ts'
 import type { HandledCall } from './handled-call.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 
@@ -14,6 +16,7 @@ const BUFFER_BYTES = 16 * 2 ** 20
 /** An event that the server has received. */
 export interface ArrivedEvent {
   readonly text: string
+  readonly packet: Packet
   readonly call: HandledCall
   /** Runs the handler, and calls back when it has ended. */
   readonly run: (onEnded: () => void) => void
@@ -31,9 +34,6 @@ export interface WaitingEvent extends ArrivedEvent {
    */
   readonly context: Context
 }
-
-/** Whether another instance could take an event: now, later, or only if a new one starts. */
-export type Leave = 'now' | 'later' | 'stays'
 
 interface Queue {
   /** The events that `lend` has passed over. They are older than `waiting`, and run first. */
@@ -72,7 +72,7 @@ export class EventQueues {
    * @returns false if it dropped a fan-out event because the buffer is full
    */
   add(sender: string, event: ArrivedEvent): boolean {
-    const { text, call, run, confirm } = event
+    const { text, packet, call, run, confirm } = event
     const queue = this.#queueOf(sender)
     const hasRoom = queue.bytes < BUFFER_BYTES
     if (!hasRoom && confirm === undefined) return false
@@ -83,6 +83,7 @@ export class EventQueues {
       this.#count(1)
       this.#push({
         text,
+        packet,
         call,
         run,
         confirm,
@@ -95,31 +96,24 @@ export class EventQueues {
     return true
   }
 
-  /** Returns the event that `lend` would remove. */
-  peek(leaveOf: (text: string) => Leave): WaitingEvent | undefined {
-    for (const { staying, waiting } of this.#queues.values()) {
-      for (let next = waiting.at(0); next?.confirm; next = waiting.at(0)) {
-        const leave = leaveOf(next.text)
-        if (leave === 'later') break
-        if (leave === 'now') return next
-        staying.push(waiting.shift() as WaitingEvent)
+  /**
+   * Removes the first waiting event that another instance can take.
+   * @returns the event, that instance, and a callback that drops or requeues the event
+   */
+  lend(
+    targetOf: (packet: Packet) => Pid | undefined,
+  ): readonly [WaitingEvent, Pid, (isGone: boolean) => void] | undefined {
+    for (const queue of this.#queues.values()) {
+      for (let next = queue.waiting.at(0); next?.confirm; next = queue.waiting.at(0)) {
+        const target = targetOf(next.packet)
+        if (target !== undefined) {
+          const event = this.#shift(queue, queue.waiting)
+          return [event, target, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
+        }
+        queue.staying.push(queue.waiting.shift() as WaitingEvent)
       }
     }
     return undefined
-  }
-
-  /**
-   * Removes a waiting event, so that it can be handed over to another instance.
-   * @returns the event and a callback that drops or requeues it; undefined if none may leave now
-   */
-  lend(
-    leaveOf: (text: string) => Leave,
-  ): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
-    const event = this.peek(leaveOf)
-    if (event === undefined) return undefined
-    const queue = this.#queueOf(event.sender)
-    this.#shift(queue, queue.waiting)
-    return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
   }
 
   /** Lets `lend` look again at the events that it has passed over. */

@@ -5,45 +5,38 @@
 import {
   EMPTY,
   Observable,
-  concat,
+  auditTime,
   defer,
   expand,
   finalize,
   ignoreElements,
+  merge,
   mergeMap,
   onErrorResumeNextWith,
   range,
   repeat,
+  switchMap,
+  tap,
   timer,
 } from 'rxjs'
+import { countIn } from '../../common/base/count-in.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
-import { flowOf } from '../../services/flow/flow.ts'
-import { oneOf } from '../../services/flow/one-of.ts'
-import type { CallPolicy } from '../../services/flow/streams/calling/call-setup.ts'
-import { GRACE_MS } from '../../services/flow/tuning.ts'
+import { observe } from '../../services/flow/observe.ts'
+import { providers } from '../../services/flow/providers.ts'
 import { RouteWatch } from '../shared/route-watch.ts'
-import type { Routes } from '../shared/routes.ts'
-import {
-  type Packet,
-  type Timing,
-  callSetup,
-  defineService,
-  failAtOtherQueue,
-  parsePacket,
-} from '../shared/service.ts'
-import type { EventQueues, Leave } from './event-queues.ts'
+import { PROBE, type Packet, defineService, failAtOtherQueue } from '../shared/service.ts'
+import type { EventQueues } from './event-queues.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
-const TIMING: Timing = { timeoutMs: 5_000, graceMs: GRACE_MS }
-/** A request that any instance answers, since no handler has its pattern. */
-const PROBE = JSON.stringify({ pattern: 'rx-cluster/probe' } satisfies Packet)
+const PROBE_TEXT = JSON.stringify({ pattern: PROBE } satisfies Packet)
 
 /**
- * Waits until another instance answers, and then sends it the events that still wait. Until then
- * they stay queued, so a service's only instance handles them itself.
+ * Sends the waiting events to instances that have answered a probe, because an event that goes to a
+ * stalled one is lost. Until then they stay queued, so a service's only instance handles them itself.
  *
  * @param onFailed receives the error of an event that may or may not have arrived
  * @returns an Observable that keeps trying until it is unsubscribed
@@ -54,79 +47,77 @@ export function handOverEvents(
   queues: EventQueues,
   onFailed: (error: unknown) => void,
 ): Observable<never> {
+  const { stream } = defineService(service)
   const watch = new RouteWatch(node)
-  const send = senderOf(node, service, watch)
-  const leave = (text: string): Leave => leaveOf(watch, service, text)
+  const answering = new Set<Pid>()
+  const inFlight = new Map<Pid, number>()
+  const loadOf = (pid: Pid): number => inFlight.get(pid) ?? 0
+  const room = (): number => [...inFlight.values()].reduce((left, one) => left - one, IN_FLIGHT_MAX)
+
+  const send = (pid: Pid, text: string): Observable<unknown> =>
+    observe(node, pid, stream, text).pipe(
+      failAtOtherQueue,
+      tap({ error: () => answering.delete(pid) }),
+    )
+  // Ignore a failed probe: the events are still queued here.
+  const probe = (pid: Pid): Observable<unknown> =>
+    defer(() => (queues.size.value === 0 ? EMPTY : send(pid, PROBE_TEXT))).pipe(
+      tap(() => answering.add(pid)),
+      onErrorResumeNextWith(),
+      repeat({ delay: () => timer(PAUSE_MS, defaultScheduler) }),
+      finalize(() => answering.delete(pid)),
+    )
+  const targetOf = (packet: Packet): Pid | undefined =>
+    [...answering]
+      .filter((pid) => canHandle(watch, service, pid, packet))
+      .toSorted((a, b) => loadOf(a) - loadOf(b))[0]
+
   /** Hands over one event, and emits if that succeeded. */
   const one = new Observable<void>((subscriber) => {
-    const lent = queues.lend(leave)
+    const lent = room() > 0 ? queues.lend(targetOf) : undefined
     if (lent === undefined) return subscriber.complete()
-    const [{ text, confirm }, settle] = lent
+    const [{ text, confirm }, pid, settle] = lent
     let isRefused = false
+    countIn(inFlight, pid, 1)
     subscriber.add(() => settle(!isRefused))
-    return send(text, text).subscribe({
+    return send(pid, text).subscribe({
       complete: () => {
+        countIn(inFlight, pid, -1)
         confirm?.()
         subscriber.next()
         subscriber.complete()
       },
       error: (error: unknown) => {
+        countIn(inFlight, pid, -1)
         isRefused = isClusterError(error, 'NOT_SERVED') || isClusterError(error, 'OVERLOADED')
         if (!isRefused) onFailed(error)
         subscriber.complete()
       },
     })
   })
-  const all = range(0, IN_FLIGHT_MAX).pipe(mergeMap(() => one.pipe(expand(() => one))))
-  const pause = (): Observable<unknown> => timer(PAUSE_MS, defaultScheduler)
-  let routes: Routes | undefined
-  return defer(() => {
-    if (routes !== watch.current) queues.reconsider()
-    routes = watch.current
-    const next = queues.peek(leave)
-    if (next === undefined) return EMPTY
-    // Ignore a failed probe: the events are still queued here.
-    return concat(send(PROBE, next.text), all).pipe(onErrorResumeNextWith(), ignoreElements())
-  }).pipe(
-    repeat({ delay: pause }),
+
+  return providers(node, stream).pipe(
+    switchMap((pids) => merge(...pids.map(probe))),
+    auditTime(PAUSE_MS, defaultScheduler),
+    tap(() => queues.reconsider()),
+    mergeMap(() => range(0, room())),
+    mergeMap(() => one.pipe(expand(() => one))),
+    ignoreElements(),
     finalize(() => watch.release()),
   )
 }
 
-/** Returns a function that sends `value` to another instance that is in the queue of `event`, if any. */
-function senderOf(
-  node: ClusterNode,
-  service: string,
-  watch: RouteWatch,
-): (value: string, event: string) => Observable<unknown> {
-  const { calls } = flowOf('ClusterServer', node)
-  const defined = defineService(service)
-  return (value, event) => {
-    const { queue } = parsePacket(event) as Packet
-    const policy: CallPolicy = {
-      waitsIfBusy: false,
-      outlastsTimeout: false,
-      isSheddable: false,
-      needsContext: false,
-      isFailure: () => false,
-      avoids: () => (queue === undefined ? undefined : watch.current?.lacking(service, queue)),
-    }
-    const setup = callSetup(defined, { target: oneOf(), value }, undefined, TIMING, policy)
-    return calls.call(setup).pipe(failAtOtherQueue)
-  }
-}
-
 /**
- * Returns whether an event may be handed over to another instance. An event that was routed by its
- * pattern must stay here while some instance lacks that pattern, as during a deploy. An event for a
- * queue needs another member of it.
+ * Returns whether an instance may get an event. An event for a queue needs a member of it. One that
+ * was routed by its pattern needs an instance with that pattern, which some lack during a deploy.
  */
-function leaveOf(watch: RouteWatch, service: string, text: string): Leave {
-  const { pattern, subject, queue } = parsePacket(text) as Packet
-  if (subject === undefined && queue === undefined) return 'now'
+function canHandle(
+  watch: RouteWatch,
+  service: string,
+  pid: Pid,
+  { pattern, subject, queue }: Packet,
+): boolean {
+  if (subject === undefined && queue === undefined) return true
   watch.follow()
-  const { current } = watch
-  if (current === undefined) return 'later'
-  if (queue !== undefined) return current.ownersOf(service, queue) ? 'now' : 'stays'
-  return current.lacking(service, pattern) ? 'later' : 'now'
+  return watch.current?.ownersOf(service, queue ?? pattern)?.has(pid) === true
 }

@@ -63,6 +63,9 @@ export type Timing = Pick<CallSetup, 'timeoutMs' | 'graceMs'>
  */
 export const PING = 'rx-cluster/ping'
 
+/** The pattern with which a closing server asks whether another instance has room for a call. */
+export const PROBE = 'rx-cluster/probe'
+
 /** The pattern of a batch of events. Its data lists their JSON texts. */
 export const BATCH = 'rx-cluster/batch'
 

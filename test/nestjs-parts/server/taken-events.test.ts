@@ -14,7 +14,7 @@ it('a backlog is full only while a sender waits', () => {
   const running: (() => void)[] = []
   const text = 'x'.repeat(9 * 2 ** 20)
   for (let count = 0; count < 4; count++)
-    queues.add('a', { text, call: {} as never, run: (end) => void running.push(end), confirm: () => {} })
+    queues.add('a', { text, packet: { pattern: 'paid' }, call: {} as never, run: (end) => void running.push(end), confirm: () => {} })
   const states = [0, 1, 2].map(() => {
     running.shift()!()
     return queues.isFull
