@@ -50,10 +50,11 @@ export class LostInstances {
     const instance = this.#instances.get(pid)
     if (instance === undefined || this.#closed.has(pid)) return
     this.#closed.add(pid)
-    for (const [other, lost] of this.#instances) {
-      if (lost.missing === 0 || lost.name !== instance.name || this.#closed.has(other)) continue
-      return void lost.missing++
-    }
+    // Prefer a removed instance, because one that is only silent may recover.
+    const lost = [...this.#removed, ...this.#instances.keys()]
+      .flatMap((other) => (this.#closed.has(other) ? [] : (this.#instances.get(other) ?? [])))
+      .find(({ missing, name }) => missing > 0 && name === instance.name)
+    if (lost !== undefined) lost.missing++
   }
 
   /** Forgets and returns the removed instances that were closed, replaced, or lost long ago. */
