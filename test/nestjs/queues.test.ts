@@ -259,3 +259,22 @@ it.each([3, 4])('hands no event over to a paused instance; paused: %i', (paused)
     expect([sorted({ heard: handled }, ...others), logged]).toEqual([upTo(30), []])
     expect(world.as(7 - paused, (node) => node.stats().calls!.filter(({ failed }) => failed > 0))).toEqual([])
   }))
+
+it.each([1, 2, 3, 101])('hands events to a third instance if their receiver closes after %i ms', { tags: 'slow' }, (delayMs) =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const handled: number[] = []
+    const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1, gracePeriod: 2_000 }))
+    server.addHandler('mail', (value) => firstValueFrom(timer(1_000)).then(() => handled.push(value)), true)
+    world.as(2, () => server.listen(() => {}))
+    const { emit } = clientOf(world, { service: 'billing' })
+    await Promise.all(upTo(600).map((index) => emit('mail', index)))
+    const others = [3, 4].map((pid) => listening(world, pid, 'mail'))
+    await world.sleep(100)
+    const closed = world.as(2, () => server.close())
+    await world.sleep(delayMs)
+    await world.as(3, () => others[0]!.server.close())
+    await world.as(3, (node) => node.close())
+    await closed
+    expect([sorted({ heard: handled }, ...others), logged]).toEqual([upTo(600), []])
+  }))

@@ -5,38 +5,58 @@
 import {
   EMPTY,
   Observable,
-  auditTime,
   defer,
+  distinct,
   expand,
   finalize,
   ignoreElements,
-  merge,
+  mergeAll,
   mergeMap,
   onErrorResumeNextWith,
   range,
   repeat,
-  switchMap,
   tap,
+  throttleTime,
   timer,
 } from 'rxjs'
-import { countIn } from '../../common/base/count-in.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
+import { flowOf } from '../../services/flow/flow.ts'
 import { observe } from '../../services/flow/observe.ts'
+import { oneOf } from '../../services/flow/one-of.ts'
 import { providers } from '../../services/flow/providers.ts'
+import type { CallPolicy } from '../../services/flow/streams/calling/call-setup.ts'
+import { GRACE_MS } from '../../services/flow/tuning.ts'
 import { RouteWatch } from '../shared/route-watch.ts'
-import { PROBE, type Packet, defineService, failAtOtherQueue } from '../shared/service.ts'
+import type { Routes } from '../shared/routes.ts'
+import {
+  PROBE,
+  type Packet,
+  type Timing,
+  callSetup,
+  defineService,
+  failAtOtherQueue,
+} from '../shared/service.ts'
 import type { EventQueues } from './event-queues.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
+const TIMING: Timing = { timeoutMs: 5_000, graceMs: GRACE_MS }
+/** A call needs a policy to avoid instances. This one turns nothing else on. */
+const POLICY: Omit<CallPolicy, 'avoids'> = {
+  waitsIfBusy: false,
+  outlastsTimeout: false,
+  isSheddable: false,
+  needsContext: false,
+  isFailure: () => false,
+}
 const PROBE_TEXT = JSON.stringify({ pattern: PROBE } satisfies Packet)
 
 /**
  * Sends the waiting events to instances that have answered a probe, because an event that goes to a
- * stalled one is lost. Until then they stay queued, so a service's only instance handles them itself.
+ * stalled one may be lost. Until then they stay queued, so a service's only instance handles them itself.
  *
  * @param onFailed receives the error of an event that may or may not have arrived
  * @returns an Observable that keeps trying until it is unsubscribed
@@ -47,48 +67,53 @@ export function handOverEvents(
   queues: EventQueues,
   onFailed: (error: unknown) => void,
 ): Observable<never> {
-  const { stream } = defineService(service)
+  const { calls } = flowOf('ClusterServer', node)
+  const defined = defineService(service)
   const watch = new RouteWatch(node)
+  let instances: readonly Pid[] = []
   const answering = new Set<Pid>()
-  const inFlight = new Map<Pid, number>()
-  const loadOf = (pid: Pid): number => inFlight.get(pid) ?? 0
-  const room = (): number => [...inFlight.values()].reduce((left, one) => left - one, IN_FLIGHT_MAX)
+  let inFlight = 0
 
-  const send = (pid: Pid, text: string): Observable<unknown> =>
-    observe(node, pid, stream, text).pipe(
-      failAtOtherQueue,
-      tap({ error: () => answering.delete(pid) }),
-    )
   // Ignore a failed probe: the events are still queued here.
   const probe = (pid: Pid): Observable<unknown> =>
-    defer(() => (queues.size.value === 0 ? EMPTY : send(pid, PROBE_TEXT))).pipe(
-      tap(() => answering.add(pid)),
+    defer(() => {
+      if (!instances.includes(pid)) answering.delete(pid)
+      if (!instances.includes(pid) || queues.size.value === 0) return EMPTY
+      watch.follow()
+      return observe(node, pid, defined.stream, PROBE_TEXT)
+    }).pipe(
+      tap({ next: () => answering.add(pid), error: () => answering.delete(pid) }),
       onErrorResumeNextWith(),
       repeat({ delay: () => timer(PAUSE_MS, defaultScheduler) }),
-      finalize(() => answering.delete(pid)),
     )
-  const targetOf = (packet: Packet): Pid | undefined =>
-    [...answering]
-      .filter((pid) => canHandle(watch, service, pid, packet))
-      .toSorted((a, b) => loadOf(a) - loadOf(b))[0]
+  const mayGet = (pid: Pid, packet: Packet): boolean =>
+    answering.has(pid) && canHandle(watch.current, service, pid, packet)
+  const mayLeave = (packet: Packet): boolean => instances.some((pid) => mayGet(pid, packet))
+  // Call `oneOf`, and not a pid, so that an event moves on if its instance closes before reading it.
+  const send = (value: string, packet: Packet): Observable<unknown> => {
+    const avoids = (): Set<Pid> => new Set(instances.filter((pid) => !mayGet(pid, packet)))
+    const policy = { ...POLICY, avoids }
+    const setup = callSetup(defined, { target: oneOf(), value }, undefined, TIMING, policy)
+    return calls.call(setup).pipe(failAtOtherQueue)
+  }
 
   /** Hands over one event, and emits if that succeeded. */
   const one = new Observable<void>((subscriber) => {
-    const lent = room() > 0 ? queues.lend(targetOf) : undefined
+    const lent = inFlight < IN_FLIGHT_MAX ? queues.lend(mayLeave) : undefined
     if (lent === undefined) return subscriber.complete()
-    const [{ text, confirm }, pid, settle] = lent
+    const [{ text, packet, confirm }, settle] = lent
     let isRefused = false
-    countIn(inFlight, pid, 1)
+    inFlight++
     subscriber.add(() => settle(!isRefused))
-    return send(pid, text).subscribe({
+    return send(text, packet).subscribe({
       complete: () => {
-        countIn(inFlight, pid, -1)
+        inFlight--
         confirm?.()
         subscriber.next()
         subscriber.complete()
       },
       error: (error: unknown) => {
-        countIn(inFlight, pid, -1)
+        inFlight--
         isRefused = isClusterError(error, 'NOT_SERVED') || isClusterError(error, 'OVERLOADED')
         if (!isRefused) onFailed(error)
         subscriber.complete()
@@ -96,11 +121,16 @@ export function handOverEvents(
     })
   })
 
-  return providers(node, stream).pipe(
-    switchMap((pids) => merge(...pids.map(probe))),
-    auditTime(PAUSE_MS, defaultScheduler),
+  const answers = providers(node, defined.stream).pipe(
+    tap((pids) => (instances = pids)),
+    mergeAll(),
+    distinct(),
+    mergeMap(probe),
+  )
+  return answers.pipe(
+    throttleTime(PAUSE_MS, defaultScheduler, { trailing: true }),
     tap(() => queues.reconsider()),
-    mergeMap(() => range(0, room())),
+    mergeMap(() => range(0, IN_FLIGHT_MAX - inFlight)),
     mergeMap(() => one.pipe(expand(() => one))),
     ignoreElements(),
     finalize(() => watch.release()),
@@ -112,12 +142,11 @@ export function handOverEvents(
  * was routed by its pattern needs an instance with that pattern, which some lack during a deploy.
  */
 function canHandle(
-  watch: RouteWatch,
+  routes: Routes | undefined,
   service: string,
   pid: Pid,
   { pattern, subject, queue }: Packet,
 ): boolean {
   if (subject === undefined && queue === undefined) return true
-  watch.follow()
-  return watch.current?.ownersOf(service, queue ?? pattern)?.has(pid) === true
+  return routes?.ownersOf(service, queue ?? pattern)?.has(pid) === true
 }
