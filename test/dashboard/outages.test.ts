@@ -3,6 +3,7 @@ import { EMPTY, catchError, interval, mergeMap } from 'rxjs'
 import { expect, it } from 'vitest'
 import { serveDashboard } from '../../src/dashboard.ts'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
+import { LostInstances } from '../../src/dashboard/server/lost-instances.ts'
 import { type ClusterNode, handle, request } from '../../src/index.ts'
 import { type Deployment, deploy } from '../discovery/joining/deployment.ts'
 import { Work, cluster } from '../services/flow/cluster.ts'
@@ -125,4 +126,17 @@ it('keeps a crash although another instance restarts soon afterwards', () => {
     deployment.join(4, named('orders'))
     expect(downAfter(25_000)).toEqual([one.node.pid])
   })
+})
+
+it('keeps a crash although another instance restarts while a third is briefly silent', () => {
+  const lost = new LostInstances()
+  const note = (pid: number, state: string, nowMs: number) => lost.note({ pid, state, status: { process: { name: 'orders' } } } as never, nowMs)
+  for (const pid of [1, 2, 3]) note(pid, 'up', 0)
+  note(3, 'removed', 1)
+  note(1, 'unresponsive', 2)
+  lost.closed(2)
+  for (const pid of [1, 4]) note(pid, 'up', 3)
+  expect(lost.takeEnded(4)).toEqual([])
+  note(5, 'up', 5)
+  expect(lost.takeEnded(6)).toEqual([3])
 })
