@@ -278,3 +278,22 @@ it.each([1, 2, 3, 101])('hands events to a third instance if their receiver clos
     await closed
     expect([sorted({ heard: handled }, ...others), logged]).toEqual([upTo(600), []])
   }))
+
+it('hands no event over while an instance lacks its pattern, because the other receiver may close', () =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const handled: number[] = []
+    const server = world.as(2, (node) => new ClusterServer({ node, service: 'billing', maxConcurrentEvents: 1 }))
+    server.addHandler('mail', (value) => firstValueFrom(timer(500)).then(() => handled.push(value)), true)
+    world.as(2, () => server.listen(() => {}))
+    const { emit } = clientOf(world, {})
+    await Promise.all(upTo(10).map((index) => emit('mail', index)))
+    const receiver = listening(world, 3, 'mail')
+    listening(world, 4, 'other')
+    await world.sleep(100)
+    const closed = world.as(2, () => server.close())
+    await world.sleep(2)
+    await world.as(3, () => receiver.server.close())
+    await closed
+    expect([sorted({ heard: handled }, receiver), logged]).toEqual([upTo(10), []])
+  }))

@@ -21,7 +21,7 @@ interface Instance {
   newSinceMs: number | undefined
   /**
    * How many new instances it takes to replace it: 0 while it answers, and otherwise one for itself,
-   * and one for each of its name that has closed since.
+   * and one for each later close of its name that was counted against it.
    */
   missing: number
 }

@@ -44,7 +44,7 @@ import type { EventQueues } from './event-queues.ts'
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
 const TIMING: Timing = { timeoutMs: 5_000, graceMs: GRACE_MS }
-/** A call needs a policy to avoid instances. This one turns nothing else on. */
+/** A call needs a policy to avoid instances. The load balancer uses them only if no other is left. */
 const POLICY: Omit<CallPolicy, 'avoids'> = {
   waitsIfBusy: false,
   outlastsTimeout: false,
@@ -67,7 +67,7 @@ export function handOverEvents(
   queues: EventQueues,
   onFailed: (error: unknown) => void,
 ): Observable<never> {
-  const { calls } = flowOf('ClusterServer', node)
+  const flow = flowOf('ClusterServer', node)
   const defined = defineService(service)
   const watch = new RouteWatch(node)
   let instances: readonly Pid[] = []
@@ -88,13 +88,14 @@ export function handOverEvents(
     )
   const mayGet = (pid: Pid, packet: Packet): boolean =>
     answering.has(pid) && canHandle(watch.current, service, pid, packet)
-  const mayLeave = (packet: Packet): boolean => instances.some((pid) => mayGet(pid, packet))
+  const mayLeave = (packet: Packet): boolean =>
+    !flow.isEnded && instances.some((pid) => mayGet(pid, packet))
   // Call `oneOf`, and not a pid, so that an event moves on if its instance closes before reading it.
   const send = (value: string, packet: Packet): Observable<unknown> => {
     const avoids = (): Set<Pid> => new Set(instances.filter((pid) => !mayGet(pid, packet)))
     const policy = { ...POLICY, avoids }
     const setup = callSetup(defined, { target: oneOf(), value }, undefined, TIMING, policy)
-    return calls.call(setup).pipe(failAtOtherQueue)
+    return flow.calls.call(setup).pipe(failAtOtherQueue)
   }
 
   /** Hands over one event, and emits if that succeeded. */
@@ -139,7 +140,8 @@ export function handOverEvents(
 
 /**
  * Returns whether an instance may get an event. An event for a queue needs a member of it. One that
- * was routed by its pattern needs an instance with that pattern, which some lack during a deploy.
+ * was routed by its pattern stays here while some instance lacks that pattern, as during a deploy:
+ * that instance would drop the event if the others closed.
  */
 function canHandle(
   routes: Routes | undefined,
@@ -148,5 +150,6 @@ function canHandle(
   { pattern, subject, queue }: Packet,
 ): boolean {
   if (subject === undefined && queue === undefined) return true
+  if (queue === undefined && routes?.lacking(service, pattern) !== undefined) return false
   return routes?.ownersOf(service, queue ?? pattern)?.has(pid) === true
 }
