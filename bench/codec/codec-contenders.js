@@ -1,15 +1,8 @@
 /**
  * The codecs that are compared: MessagePack by rx-cluster, msgpackr and @msgpack/msgpack; CBOR by
- * cbor-x. Each is configured as its fastest interoperable form: plain maps, no record extension.
+ * cbor-x; and JSON as UTF-8, which returns dates as text. Each is configured as its fastest
+ * interoperable form: plain maps, no record extension.
  */
-
-/** The packages of the contenders. */
-export const PACKAGES = {
-  'rx-cluster': undefined,
-  msgpackr: 'msgpackr',
-  '@msgpack/msgpack': '@msgpack/msgpack',
-  'cbor-x': 'cbor-x',
-}
 
 /** @returns `format`, `encode(message)` → bytes, and `decode(bytes)` → message */
 export async function openContender(name) {
@@ -18,8 +11,8 @@ export async function openContender(name) {
 
 const contenders = {
   'rx-cluster': async () => {
-    const codec = await (await import('../runner/adapters.js')).openCodec()
-    const recycle = (codec.recycle ?? codec.reuse).bind(codec)
+    const { openCodec } = await import('../runner/adapters.js')
+    const codec = await openCodec({ maxMessageValues: 65_536, converts: true })
     return {
       format: 'MessagePack',
       encode: (message) => {
@@ -34,11 +27,17 @@ const contenders = {
       /** Encodes as the node does, which needs no view of the bytes and recycles large buffers. */
       encodeOnly: (message) => {
         const { memory, start, end } = codec.encode(message, 0)
-        if (end - start >= 32_768) recycle(memory)
+        if (end - start >= 32_768) codec.recycle(memory)
         return end - start
       },
     }
   },
+
+  JSON: async () => ({
+    format: 'JSON',
+    encode: (message) => Buffer.from(JSON.stringify(message)),
+    decode: (bytes) => JSON.parse(bytes.toString()),
+  }),
 
   msgpackr: async () => {
     const { Packr } = await import('msgpackr')

@@ -32,9 +32,7 @@ const BUSES = {
   redis: () => redisBus(),
 }
 const NAMES = Object.keys(BUSES)
-const OWN = new Set(['tls', 'tls awaited', 'hardened'])
-/** Those that every build can run. */
-const COMPARED = ['tls', 'hardened']
+const OWN = ['tls', 'tls awaited', 'hardened']
 
 /** The figures of a round, and their headings. */
 const COLUMNS = {
@@ -65,7 +63,7 @@ export const options = {
 }
 
 export const figures = Object.fromEntries(
-  COMPARED.flatMap((name) => [
+  OWN.flatMap((name) => [
     [`${name}: peakPerSecond`, 'higher'],
     [`${name}: peakCpuUs`, 'lower'],
     [`${name}: pacedCpuUs`, 'lower'],
@@ -74,7 +72,7 @@ export const figures = Object.fromEntries(
 
 /** @type {(settings: Settings) => import('../runner/slices.js').Rig[]} */
 export function rigs(settings) {
-  return COMPARED.map((name) => ({
+  return OWN.map((name) => ({
     name: `${name}: `,
     open: async (use) => {
       const relay = await openRelay(name, settings)
@@ -162,8 +160,8 @@ function summaryOf(rounds) {
   for (const name of present) {
     const lost = valuesOf(name, 'lost').reduce((sum, count) => sum + count)
     contenders[name] = { ...byMeasure((figure) => median(valuesOf(name, figure))), lost }
-    if (!OWN.has(name)) continue
-    for (const other of present.filter((one) => !OWN.has(one))) {
+    if (!OWN.includes(name)) continue
+    for (const other of present.filter((one) => !OWN.includes(one))) {
       const ratioOf = (figure) => ratio(valuesOf(name, figure), valuesOf(other, figure))
       ratios[`${name} / ${other}`] = byMeasure(ratioOf)
     }

@@ -202,13 +202,14 @@ describe('npm run bench', () => {
   it('codec: every present codec keeps every message', async ({ expect: own }) => {
     const { shapes } = await bench('codec', '--ms', '1', '--runs', '1', '--cases', '0')
     const vote = (shapes as Record<string, Record<string, unknown>>)['vote, 7 fields']
-    own(vote?.['checkedEncodeNs']).toMatchObject({ 'rx-cluster': aNumber, msgpackr: aNumber })
+    const cell = { encodeNs: aNumber, decodeNs: aNumber, oursVsThis: aNumber }
+    own(vote).toMatchObject({ 'rx-cluster': cell, 'msgpackr, checked': cell, msgpackr: cell, JSON: cell })
   })
 
   it('--against: compares the figures of two builds', async ({ expect: own }) => {
     const few = ['--ms', '1', '--alternations', '1']
     const { figures } = await bench('codec', ...few, '--against', ROOT)
-    own(figures).toHaveLength(12)
+    own(figures).toHaveLength(26)
     own(figures).toContainEqual(
       own.objectContaining({ figure: '100 numbers: encodeNs', better: 'lower', ours: [aNumber] }),
     )
