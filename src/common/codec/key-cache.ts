@@ -54,7 +54,9 @@ export class KeyCache {
 
 /** Returns a `CachedKey` for a key without adding it to the cache. */
 export function uncached(key: string): CachedKey {
-  return { bytes: NO_BYTES, key, index: arrayIndexOf(key), isInherited: key in Object.prototype }
+  // No property of `Object.prototype` has a long name, and looking up a new string is slow.
+  const isInherited = key.length <= KEY_BYTES_MAX && key in Object.prototype
+  return { bytes: NO_BYTES, key, index: arrayIndexOf(key), isInherited }
 }
 
 /** Hashes a few of the bytes to a slot index below 1,024. */
