@@ -1,0 +1,110 @@
+/** While a receipt is outstanding, topic messages wait to share a packet. Nothing else waits. */
+import { of } from 'rxjs'
+import { expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import { Association } from '../../../../src/services/flow/association/association.ts'
+import { MESSAGE, PacketWriter } from '../../../../src/services/flow/association/packet.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
+import { AnyNews, Work } from '../cluster.ts'
+import { setUp } from '../working-nodes.ts'
+
+/** Returns a publisher whose peer listens, and the number of packets that it has sent since. */
+function setUpRelay() {
+  const { one, two, run, spend } = setUp()
+  const heard: unknown[] = []
+  const results: boolean[] = []
+  rx.listen(two, AnyNews).subscribe(({ msg }) => heard.push(msg))
+  rx.handle(two, Work, ({ msg }) => of(msg), { offer: true }).subscribe()
+  rx.publishOne(one, AnyNews, 'a', 'first')
+  rx.request(one, rx.oneOf(), Work, 1).subscribe()
+  run(1_000)
+  heard.length = 0
+  const { mesh } = flowOf('test', one)
+  const association = mesh.peers.get(2)!.association!
+  const before = association.window.sent
+  const relay = (value: unknown) => {
+    rx.publishOne(one, AnyNews, 'a', value)
+    rx.whenPublished(one, AnyNews).subscribe((isTrue) => results.push(isTrue))
+  }
+  const { environment } = mesh
+  return { one, run, spend, relay, heard, results, environment, packets: () => association.window.sent - before }
+}
+
+it('a lone message leaves at the end of its task, also after earlier ones', () => {
+  const { run, relay, packets, environment, results } = setUpRelay()
+  const sent: number[] = []
+  for (const value of [1, 2, 3]) {
+    relay(value)
+    environment.microtask(() => sent.push(packets()))
+    run(0)
+  }
+  expect(sent).toEqual([1, 2, 3])
+  expect(results).toEqual([true, true, true])
+})
+
+it('the messages of one turn share a packet behind the first, and keep their order', () => {
+  const { run, relay, packets, environment, heard, results } = setUpRelay()
+  const values = [1, 2, 3, 4, 5, 6]
+  for (const value of values) environment.scheduler.schedule(() => relay(value))
+  run(0)
+  expect(packets()).toBe(2)
+  expect(heard).toEqual(values)
+  expect(results).toEqual(values.map(() => true))
+})
+
+it('a call does not wait with them, and takes them along', () => {
+  const { one, run, relay, packets, environment } = setUpRelay()
+  let sent = 0
+  relay(1)
+  environment.scheduler.schedule(() => {
+    relay(2)
+    rx.request(one, rx.oneOf(), Work, 1).subscribe()
+    environment.microtask(() => (sent = packets()))
+  })
+  run(0)
+  expect(sent).toBe(2)
+})
+
+it('a message in every turn delays the packet for 5 ms, and a quiet turn ends the wait', () => {
+  const [tasks, microtasks]: (() => void)[][] = [[], []]
+  let nowMs = 0
+  const sentMs: number[] = []
+  const environment = {
+    task: (work: () => void) => void tasks!.push(work),
+    microtask: (work: () => void) => void microtasks!.push(work),
+    monotonicMs: () => nowMs,
+  }
+  const carrier = { pid: 2, send: () => sentMs.push(nowMs) }
+  const packet = new PacketWriter(flowOf('test', setUp().one).mesh.codec)
+  const association = new Association(carrier as never, 0 as never, packet, environment as never)
+  association.awaitsReceipt = true
+  const writer = {
+    isQueued: false,
+    isUrgent: false,
+    mayWait: true,
+    position: 0,
+    write: () => packet.message([MESSAGE.publish]),
+    writeUpTo: () => true,
+    written: () => {},
+  }
+  for (; nowMs < 12; nowMs++) {
+    if (nowMs <= 6) association.feed(writer)
+    for (const work of tasks!.splice(0)) work()
+    for (const work of microtasks!.splice(0)) work()
+  }
+  expect(sentMs).toEqual([5, 7])
+})
+
+it('a receipt is acknowledged late, because nobody waits for that', () => {
+  const { one, two, run } = setUp()
+  rx.listen(two, AnyNews).subscribe()
+  rx.publishOne(one, AnyNews, 'a', 1)
+  run(1_000)
+  rx.publishOne(one, AnyNews, 'a', 2)
+  rx.whenPublished(one, AnyNews).subscribe()
+  const inFlight = [24, 1].map((ms) => {
+    run(ms)
+    return flowOf('test', two).mesh.listen().inFlight(1)
+  })
+  expect(inFlight).toEqual([1, 0])
+})
