@@ -36,7 +36,7 @@ export class NodeCounters {
   idleStats(pid: Pid): PeerStats {
     const { sent, delivered, dead, received } = this.#peers.get(pid) ?? new PeerCounters()
     const queue = { inFlight: 0, queued: 0, unacknowledged: 0, roundTripMs: undefined }
-    return { sent, delivered, dead, received, ...queue }
+    return Object.assign({ sent, delivered, dead, received }, queue)
   }
 
   /**

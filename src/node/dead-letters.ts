@@ -106,9 +106,10 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
 
   /** Returns the number of dead letters for each reason and outcome that has occurred. */
   counts(): readonly DeadLetterCount[] {
-    return Object.entries(this.#counts).flatMap(([outcome, counts]) =>
-      [...counts].map(([reason, count]) => ({ reason, outcome: outcome as Outcome, count })),
-    )
+    const all: DeadLetterCount[] = []
+    for (const outcome of Object.keys(this.#counts) as Outcome[])
+      for (const [reason, count] of this.#counts[outcome]) all.push({ reason, outcome, count })
+    return all
   }
 
   override next(deadLetter: DeadLetter): void {

@@ -187,3 +187,15 @@ it('says plainly that a node has no handler for its own request', () => {
     expect(error?.cause).toMatchObject({ reason: 'self' })
   })
 })
+
+it('a snapshot does not change, and the next one rebuilds only the entries that have changed', () => {
+  cluster((on, world) => {
+    on(2, (node) => rx.handle(node, Work, ({ msg }) => of(msg), { offer: true }))
+    on(2, (node) => rx.serve(node, Numbers, () => NEVER))
+    const before = allOf(world, 2)
+    on(1, (node) => rx.request(node, 2, Work, 1))
+    const after = allOf(world, 2)
+    expect([before, after].map((all) => all.map(({ succeeded }) => succeeded))).toEqual([[0, 0], [1, 0]])
+    expect(after[1]).toBe(before[1])
+  })
+})

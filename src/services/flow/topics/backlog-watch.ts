@@ -51,8 +51,9 @@ export class BacklogWatch {
   get ageMs(): number {
     const [queued, delivered] = this.ownPositions()
     while ((this.#samples.at(1)?.position ?? queued) <= delivered && this.#samples.shift());
-    const arrivalsMs = this.#backlogs.map(({ oldestMs }) => oldestMs)
-    const oldestMs = Math.min(this.#samples.at(0)?.atMs ?? Infinity, ...arrivalsMs)
+    let oldestMs = this.#samples.at(0)?.atMs ?? Infinity
+    for (const source of this.sources)
+      for (const backlog of source()) oldestMs = Math.min(oldestMs, backlog.oldestMs)
     return Math.max(0, Math.round(this.#slicer.nowMs - oldestMs))
   }
 
