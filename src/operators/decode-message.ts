@@ -1,10 +1,10 @@
 /** The operator `decodeMessage`. */
-import { type OperatorFunction, filter, map } from 'rxjs'
+import type { OperatorFunction } from 'rxjs'
 import { type Sink, emitTo } from '../common/handlers/sink.ts'
-import { decodeWith } from '../common/handlers/decode-with.ts'
+import { decodeEnvelopes } from '../common/handlers/decode-envelopes.ts'
+import { decodeLazilyWith } from '../common/handlers/decode-with.ts'
 import { A_SINK, checkOptions } from '../common/model/check-arguments.ts'
 import type { Envelope } from '../common/model/envelope.ts'
-import { withMessage } from '../common/ports/own-marks.ts'
 import type { AnySchema, OutputOf } from '../common/ports/schema.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
@@ -69,22 +69,10 @@ export function decodeMessage<S extends AnySchema>(
   schema: S,
   options: DecodeMessageOptions = {},
 ): OperatorFunction<Envelope, Envelope<OutputOf<S>>> {
-  const decode = decodeWith(['decodeMessage', 'schema'], schema)
+  const decode = decodeLazilyWith(['decodeMessage', 'schema'], schema)
   checkOptions('decodeMessage', options, OPTIONS)
   const { rejected } = options
-  const decodeEnvelope = (envelope: Envelope): Envelope<OutputOf<S>> | undefined => {
-    const { error } = envelope
-    const decoded =
-      error === undefined
-        ? decode(envelope.msg)
-        : { issues: [`error: the reply is an error (${error.code}: ${error.message})`] }
-    if ('value' in decoded) return withMessage(envelope, decoded.value)
-    emitTo(rejected, { envelope, issues: decoded.issues })
-    return undefined
-  }
-  return (source) =>
-    source.pipe(
-      map(decodeEnvelope),
-      filter((envelope) => envelope !== undefined),
-    )
+  return decodeEnvelopes(decode, (envelope, mismatch) => {
+    if (rejected !== undefined) emitTo(rejected, { envelope, issues: mismatch.issues })
+  })
 }

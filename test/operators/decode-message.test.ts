@@ -123,3 +123,12 @@ describe('decodeMessage', () => {
     expectTypeOf(votes).toEqualTypeOf(of({} as Envelope<{ type: 'vote'; term: number }>))
   })
 })
+
+it('does not format a mismatch that nobody reads', () => {
+  let reads = 0
+  const issue = Object.defineProperty({}, 'message', { get: () => `read ${++reads}` })
+  const schema = { decode: () => ({ _tag: 'Left', left: [issue] }) } as Decoder<unknown>
+  of(envelopeFrom(2, 7, 'other')).pipe(decodeMessage(schema)).subscribe()
+  expect(reads).toBe(0)
+  expect(decode(schema, 'other').issues).toEqual(['msg: read 1'])
+})

@@ -14,6 +14,9 @@ const ISSUES_MAX = 20
 /** A decoded value, or a list of reasons why the value does not match the schema. */
 export type Decoded<A> = { readonly value: A } | { readonly issues: readonly string[] }
 
+/** The result for a value that does not match its schema. */
+export type Mismatch = Extract<Decoded<never>, { readonly issues: unknown }>
+
 /** Decodes a value. */
 export type Decode<A> = (value: unknown) => Decoded<A>
 
@@ -40,6 +43,18 @@ export const A_SCHEMA: Rule = anyOf(
  *   this error. The affected values are rejected instead
  */
 export function decodeWith<S extends AnySchema>(
+  where: readonly [string, string],
+  schema: S,
+): Decode<OutputOf<S>> {
+  const decode = decodeLazilyWith(where, schema)
+  return (value) => {
+    const decoded = decode(value)
+    return 'value' in decoded ? decoded : { issues: decoded.issues }
+  }
+}
+
+/** Like `decodeWith`, but the `issues` of a mismatch are a getter, which formats them. */
+export function decodeLazilyWith<S extends AnySchema>(
   [name, argument]: readonly [string, string],
   schema: S,
 ): Decode<OutputOf<S>> {
@@ -59,48 +74,65 @@ export function decodeWith<S extends AnySchema>(
     if (!hasWarned) systemEnvironment.warn?.(`a message was rejected: ${asynchronous}`)
     hasWarned = true
   }
-  const decode = (value: unknown): Raw => {
+  const decode = (value: unknown): Decoded<unknown> => {
     // Test for a Standard Schema first, because zod also has an unrelated `decode` method, and an
     // arktype schema is also a function.
     if (standard !== undefined) return decodeStandard(standard, value, warn)
     return 'decode' in schema ? decodeEither(schema, value) : checkWith(schema as TypeGuard, value)
   }
-  return (value) => {
-    const decoded = decode(value)
-    if ('value' in decoded) return decoded as { readonly value: OutputOf<S> }
-    return { issues: formatIssues(decoded.left, { root: 'msg', max: ISSUES_MAX }) }
+  return decode as Decode<OutputOf<S>>
+}
+
+/**
+ * A mismatch that is formatted only when its issues are read. Formatting takes ten times as long as
+ * decoding, and is wasted where several schemas each pick their messages from one inbox.
+ */
+class LazyMismatch implements Mismatch {
+  /** Returns what the schema has reported, in the schema's own form. */
+  readonly #report: () => unknown
+  #issues: readonly string[] | undefined
+
+  constructor(report: () => unknown) {
+    this.#report = report
   }
+
+  get issues(): readonly string[] {
+    return (this.#issues ??= formatIssues(this.#report(), { root: 'msg', max: ISSUES_MAX }))
+  }
+}
+
+function mismatch(report: unknown): Mismatch {
+  return new LazyMismatch(() => report)
 }
 
 type TypeGuard = (value: unknown) => unknown
 
-type Raw = { readonly value: unknown } | { readonly left: unknown }
-
 function decodeEither(
   decoder: { readonly decode: (value: unknown) => DecodeResult<unknown> },
   value: unknown,
-): Raw {
+): Decoded<unknown> {
   try {
     const decoded: unknown = decoder.decode(value)
-    if (!isEither(decoded)) return { left: 'msg: the decoder returned neither Left nor Right' }
-    return 'right' in decoded ? { value: decoded.right } : { left: decoded.left }
+    if (!isEither(decoded)) return mismatch('msg: the decoder returned neither Left nor Right')
+    return 'right' in decoded ? { value: decoded.right } : mismatch(decoded.left)
   } catch (error) {
     return thrown('decoder', error)
   }
 }
 
-function checkWith(guard: TypeGuard, value: unknown): Raw {
+function checkWith(guard: TypeGuard, value: unknown): Decoded<unknown> {
   try {
     const result = guard(value)
     if (result === true) return { value }
-    if (result === false) return { left: `msg: failed the type guard, got ${describeValue(value)}` }
-    return { left: 'msg: the type guard returned neither true nor false' }
+    if (result === false)
+      return new LazyMismatch(() => `msg: failed the type guard, got ${describeValue(value)}`)
+    return mismatch('msg: the type guard returned neither true nor false')
   } catch (error) {
     return thrown('type guard', error)
   }
 }
 
-const PROMISED: Raw = { left: 'msg: the schema threw, or is asynchronous' }
+const PROMISED: Mismatch = { issues: ['msg: the schema threw, or is asynchronous'] }
 
 /**
  * Validates a value with a Standard Schema.
@@ -110,7 +142,7 @@ function decodeStandard(
   standard: StandardSchema['~standard'],
   value: unknown,
   onAsynchronous?: () => void,
-): Raw {
+): Decoded<unknown> {
   let result: ReturnType<typeof standard.validate> | undefined
   try {
     result = standard.validate(value)
@@ -118,17 +150,17 @@ function decodeStandard(
     return thrown('schema', error)
   }
   if (typeof result !== 'object' || result === null) {
-    return { left: 'msg: the schema returned no result' }
+    return mismatch('msg: the schema returned no result')
   }
   if ('then' in result) {
     result.then(onAsynchronous, () => undefined)
     return PROMISED
   }
-  return result.issues ? { left: result.issues } : { value: result.value }
+  return result.issues ? mismatch(result.issues) : { value: result.value }
 }
 
-function thrown(what: string, error: unknown): Raw {
-  return { left: `msg: the ${what} threw: ${messageOf(error)}` }
+function thrown(what: string, error: unknown): Decoded<unknown> {
+  return mismatch(`msg: the ${what} threw: ${messageOf(error)}`)
 }
 
 function standardOf(schema: unknown): StandardSchema['~standard'] | undefined {

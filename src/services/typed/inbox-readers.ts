@@ -1,11 +1,11 @@
 /** Warns of a message that all typed mailboxes of an inbox reject. */
 import { Observable } from 'rxjs'
+import type { Mismatch } from '../../common/handlers/decode-with.ts'
 import type { Envelope } from '../../common/model/envelope.ts'
 import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { servicesBehind } from '../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
-import type { RejectedMessage } from '../../operators/decode-message.ts'
 import { channelOf } from '../flow/flow.ts'
 
 const instances = new WeakMap<Observable<Envelope>, InboxReaders>()
@@ -28,11 +28,8 @@ export class InboxReaders {
   #unseen = 0
   /** How many readers have not rejected the current envelope. */
   #unrejected = 0
-  /**
-   * The first schema issue from each reader that rejected the current envelope and has no
-   * `rejected` sink.
-   */
-  #issues: string[] | undefined
+  /** Why each reader without a `rejected` sink has rejected the current envelope. */
+  #mismatches: Mismatch[] | undefined
 
   private constructor(mailbox: Mailbox) {
     const { pid, inbox } = mailbox
@@ -58,16 +55,16 @@ export class InboxReaders {
     if (envelope !== this.#envelope) {
       this.#unseen = this.#readers
       this.#unrejected = this.#readers
-      this.#issues = undefined
+      this.#mismatches = undefined
     }
     this.#envelope = --this.#unseen > 0 ? envelope : undefined
   }
 
   /** Records that a reader has rejected the current envelope, and warns if all readers have. */
-  reject({ envelope, issues }: RejectedMessage, hasSink: boolean): void {
-    if (!hasSink) (this.#issues ??= []).push(issues[0] as string)
-    if (--this.#unrejected > 0 || this.#issues === undefined) return
-    const reasons = [...new Set(this.#issues)].join('; ')
+  reject(envelope: Envelope, mismatch: Mismatch, hasSink: boolean): void {
+    if (!hasSink) (this.#mismatches ??= []).push(mismatch)
+    if (--this.#unrejected > 0 || this.#mismatches === undefined) return
+    const reasons = [...new Set(this.#mismatches.map(({ issues }) => issues[0]))].join('; ')
     const what = `a typed mailbox on ${this.#place}`
     // Use a separate warning for error replies, so that they do not suppress a later schema
     // warning.

@@ -1,7 +1,8 @@
 /** The function `typed`. */
 import { filter, share } from 'rxjs'
-import { type DecodeMessageOptions, decodeMessage } from '../../operators/decode-message.ts'
-import { A_SCHEMA } from '../../common/handlers/decode-with.ts'
+import type { DecodeMessageOptions } from '../../operators/decode-message.ts'
+import { decodeEnvelopes } from '../../common/handlers/decode-envelopes.ts'
+import { A_SCHEMA, decodeLazilyWith } from '../../common/handlers/decode-with.ts'
 import { A_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
 import { PendingRequests } from '../requests/pending-requests.ts'
 import { setRawMailbox } from '../../common/handlers/raw-mailbox.ts'
@@ -92,13 +93,15 @@ export function typed<S extends AnySchema>(
   checkOptions('typed', options, OPTIONS)
   const tallies = servicesOf(mailbox)?.tallies
   const readers = InboxReaders.of(mailbox)
-  const decode = decodeMessage(schema, {
-    rejected: (message) => {
+  const { rejected } = options
+  const decode = decodeEnvelopes(
+    decodeLazilyWith(['typed', 'schema'], schema),
+    (envelope, mismatch) => {
       tallies?.add('rejected', 'mailbox inbox')
-      readers.reject(message, options.rejected !== undefined)
-      emitTo(options.rejected, message)
+      readers.reject(envelope, mismatch, rejected !== undefined)
+      if (rejected !== undefined) emitTo(rejected, { envelope, issues: mismatch.issues })
     },
-  })
+  )
   const requests = PendingRequests.of(mailbox)
   const passesUndecoded = ({ pid, re, msg }: Envelope): boolean =>
     isRequestMessage(msg) || (re !== undefined && requests.expects(pid, re))

@@ -95,3 +95,15 @@ it('the warning has no issue of an earlier message that another mailbox took', (
   })
   expect(warnings).toEqual([expect.stringContaining('(msg.share: expected Int, got 2.5)')])
 })
+
+it('does not format the mismatch of a message that another reader takes', () => {
+  let reads = 0
+  const issue = Object.defineProperty({}, 'message', { get: () => `read ${++reads}` })
+  const refusing = { decode: () => ({ _tag: 'Left' as const, left: [issue] }) }
+  const read = (node: ClusterNode) => {
+    typed(node, refusing).inbox.subscribe()
+    typed(node, Share).inbox.subscribe()
+  }
+  expect(warningsOf([share, share, name], read)).toEqual([expect.stringContaining('(msg: read 1; msg.share')])
+  expect(reads).toBe(1)
+})
