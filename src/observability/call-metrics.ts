@@ -38,7 +38,12 @@ function metricsOf(
     help,
     read: (snapshot) =>
       select(snapshot).flatMap(([calls, labels]) =>
-        samplesOf(calls, snapshot).map((one) => ({ ...one, labels: { ...labels, ...one.labels } })),
+        samplesOf(calls, snapshot).map((one) => ({
+          // Two spreads would take ten times as long, for each of thousands of samples.
+          labels: Object.assign({}, labels, one.labels),
+          suffix: one.suffix,
+          value: one.value,
+        })),
       ),
   })
   const capitalized = noun.replace(/^./, (first) => first.toUpperCase())

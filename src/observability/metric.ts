@@ -9,7 +9,7 @@ import type { TallyReport } from '../common/ports/facilities/tallies.ts'
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>
   /** Which series of a histogram this sample belongs to. */
-  readonly suffix?: '_bucket' | '_sum' | '_count'
+  readonly suffix?: '_bucket' | '_sum' | '_count' | undefined
   readonly value: number
 }
 

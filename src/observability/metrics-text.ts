@@ -10,6 +10,7 @@ import type { Metric } from './metric.ts'
 
 const A_MEASURED_NODE = withMethods('a node', 'stats')
 const OPTIONS = { optional: { peers: A_BOOLEAN } }
+const ESCAPED = /[\\"\n]/
 
 /** Options for `metricsText`. */
 export interface MetricsOptions {
@@ -43,14 +44,14 @@ export function metricsText(node: MeasuredNode, options: MetricsOptions = {}): s
   checkArgument('metricsText', 'node', node, A_MEASURED_NODE)
   checkOptions('metricsText', options, OPTIONS)
   const snapshot = takeSnapshot(node)
-  const ownLabels = labelsOf(node)
+  const ownLabels = labelsText(labelsOf(node)).slice(1)
   const families = metricsFor(options.peers ?? false).map((metric) => {
     const name = prometheusName(metric)
     const samples = metric
       .read(snapshot)
       .map(
         ({ labels, suffix = '', value }) =>
-          `${name}${suffix}${labelsText({ ...ownLabels, ...labels })} ${value}\n`,
+          `${name}${suffix}{${ownLabels}${labelsText(labels)}} ${value}\n`,
       )
     return `# HELP ${name} ${metric.help}\n# TYPE ${name} ${metric.type}\n${samples.join('')}`
   })
@@ -65,12 +66,16 @@ function prometheusName({ name, type, unit }: Metric): string {
   return `${name.replaceAll('.', '_')}${unitSuffix}${type === 'counter' ? '_total' : ''}`
 }
 
-function labelsText(labels: Readonly<Record<string, string>>): string {
-  const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escapeLabel(value)}"`)
-  return `{${pairs.join(',')}}`
+/** Formats labels, with a comma in front of each. */
+function labelsText(labels: Readonly<Record<string, string>> = {}): string {
+  let text = ''
+  for (const name of Object.keys(labels))
+    text += `,${name}="${escapeLabel(labels[name] as string)}"`
+  return text
 }
 
 /** Escapes a label value, since a name may contain quotes or backslashes. */
 function escapeLabel(value: string): string {
+  if (!ESCAPED.test(value)) return value
   return value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')
 }

@@ -1,5 +1,5 @@
 /** Converts the values of a durable state or log to and from JSON. */
-import { fromJson, jsonText } from '../codec/json-message.ts'
+import { jsonText, parseJsonText } from '../codec/json-message.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { invalidArgument } from '../model/check-arguments.ts'
 import { NotEncodableError } from '../ports/codec.ts'
@@ -50,5 +50,5 @@ export function jsonOf(call: string, name: string, value: unknown): string {
 
 /** Parses saved JSON into a new copy of the value. */
 export function valueOf<T>(json: string): T {
-  return fromJson(JSON.parse(json)) as T
+  return parseJsonText(json) as T
 }

@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
 import { encode, messages } from './samples.ts'
-import { fromJson, toJson } from '../../../src/common/codec/json-message.ts'
+import { fromJson, jsonText, parseJsonText, toJson } from '../../../src/common/codec/json-message.ts'
 
 function roundTrip(msg: unknown): unknown {
-  return fromJson(JSON.parse(JSON.stringify(toJson(msg))))
+  return parseJsonText(jsonText(msg))
 }
 
 describe('messages as JSON', () => {
@@ -33,6 +33,11 @@ describe('messages as JSON', () => {
   ])('%s', (_, msg, json) => {
     expect(toJson(msg)).toEqual(json)
     expect(roundTrip(msg)).toEqual(msg)
+  })
+
+  it('keep a key named __proto__ as a field', () => {
+    const text = '{"__proto__":{"$bigint":"5"},"a":1}'
+    expect(jsonText(parseJsonText(text))).toBe(text)
   })
 
   it.each([
