@@ -12,12 +12,13 @@ import { build } from 'rolldown'
 const WORKERS = ['cli/demo/shop-worker', 'cli/demo/worker', 'testing/explore/explore-worker']
 
 /**
- * Not public: the modules that benchmarks, faults and checks import by path, with their sources. The
+ * Not public: the modules that the build and other tools import by path, with their sources. The
  * paths in `dist` are those of earlier releases, whose builds the same tools load.
  */
 const FOR_TOOLS = {
   'base/seeded-random': 'common/base/seeded-random',
   'cli/certificate-files': 'cli/certificate-files',
+  'cli/completion-scripts': 'cli/completion/scripts',
   'codec/message-pack': 'common/codec/message-pack',
   'keys/certificate-names': 'common/keys/certificate-names',
   'keys/cluster-secret': 'common/keys/cluster-secret',
@@ -63,6 +64,8 @@ export async function bundle(root, entries) {
       .map((id) => posix.dirname(relative(src, id).replaceAll(sep, '/')))
   /** @type {Set<string> | undefined} */
   let core
+  /** What `rx-cluster --version` loads. @type {Set<string> | undefined} */
+  let program
   const { output } = await build({
     cwd: root,
     input: Object.fromEntries(
@@ -94,6 +97,15 @@ export async function bundle(root, entries) {
           {
             name: posix.basename(LAZY_MODULES),
             test: (id) => id === fileOf(LAZY_MODULES),
+            priority: 1,
+          },
+          {
+            // Keeps the few modules that the program needs at its start out of the core.
+            name(id, graph) {
+              core ??= staticImportsOf(fileOf('index'), graph)
+              program ??= staticImportsOf(fileOf('cli/main'), graph)
+              return core.has(id) && program.has(id) ? 'base' : null
+            },
             priority: 1,
           },
           {

@@ -1,7 +1,8 @@
 // @ts-check
 /** `npm run build`: writes `dist` afresh. */
-import { readFileSync, rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 
 try {
   import.meta.resolve('rolldown')
@@ -29,3 +30,7 @@ const forNode = entries.filter((name) => name !== BROWSER_ENTRY)
 if (!writeDeclarations(root, forNode)) process.exit(1)
 await bundleAlone(root, BROWSER_ENTRY)
 await bundle(root, [...forNode, ...Object.values(manifest.bin).map(nameOf)])
+
+const cli = join(root, 'dist', 'cli')
+const { completionScripts } = await import(pathToFileURL(join(cli, 'completion-scripts.js')).href)
+for (const [name, script] of await completionScripts()) writeFileSync(join(cli, name), script)

@@ -19,8 +19,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   show: async () => (await import('./show.ts')).showCommand(),
   completion: async () => (await import('./completion.ts')).completionCommand(),
 }
-/** This command needs all the others loaded, because its script lists them. */
-const COMPLETION = 'completion'
+const VERSION_FLAGS = ['-V', '--version']
 
 /** Prints commander's help texts and usage errors. */
 const OUTPUT = {
@@ -45,12 +44,12 @@ export async function runProgram(args: readonly string[]): Promise<number | unde
   }
 }
 
-/** Creates the program, with only the named command, or with all if the name is unknown. */
-async function createProgram(name = ''): Promise<Command> {
-  const isOne = Object.hasOwn(COMMANDS, name) && name !== COMPLETION
+/** Creates the program with only what its first argument needs, or whole if that is unknown. */
+export async function createProgram(name = ''): Promise<Command> {
+  const isOne = Object.hasOwn(COMMANDS, name) || VERSION_FLAGS.includes(name)
   const program = new Command('rx-cluster')
     .description('Reliable messaging between processes as RxJS streams, over ZeroMQ, TLS or NATS.')
-    .version(packageVersion(), '-V, --version', 'print the version')
+    .version(packageVersion(), VERSION_FLAGS.join(', '), 'print the version')
     .configureOutput(OUTPUT)
     .exitOverride()
     .showHelpAfterError('(rx-cluster --help lists the commands)')

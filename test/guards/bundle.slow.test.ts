@@ -70,6 +70,14 @@ describe('the bundle', () => {
     expect(loaded.filter((url) => /\.node$|zeromq|@nats-io|^node:tls$/.test(url))).toEqual([])
   })
 
+  it.each([['--version'], ['completion', 'bash']])('does not load the library for rx-cluster %s', (...args) => {
+    const program = ['test/guards/loaded.js', join(ROOT, 'dist/cli/main.js'), ...args]
+    const lines = execFileSync(process.execPath, program, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n')
+    expect(lines[0]).toMatch(/^\d+\.\d+\.\d+$|^# To complete/)
+    expect(lines.at(-1)).toContain('dist/cli/program.js')
+    expect(lines.at(-1)).not.toMatch(/chunks\/core|rxjs|io-ts/)
+  })
+
   it('has its own copy of jsonc-parser with the licence, which only reading a config file loads', () => {
     const files = filesBelow('dist', '.js').filter(({ text }) => text.includes('function createScanner'))
     expect(files.map(({ text }) => /^\/\*! jsonc-parser[^]*Permission is hereby granted/.test(text))).toEqual([true])

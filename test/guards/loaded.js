@@ -8,7 +8,9 @@ process.dlopen = (module, file, ...rest) => {
   loaded.push(file)
   return dlopen.call(process, module, file, ...rest)
 }
-await import(pathToFileURL(process.argv[2]).href)
+// A program takes the further arguments as its own.
+const [file] = process.argv.splice(2, 1)
+await import(pathToFileURL(file).href)
 const session = new Session()
 session.connect()
 session.on('Debugger.scriptParsed', ({ params }) => loaded.push(params.url))

@@ -69,16 +69,17 @@ describe('the tarball', () => {
     expect(unexpected).toEqual([])
   })
 
-  it('holds the page of the dashboard, and only the declarations that an entry point reaches', () => {
+  it('holds the page of the dashboard, the completion scripts, and only the declarations that an entry point reaches', () => {
     const reached = new Set(ENTRIES)
     for (const path of reached) {
       const imports = withoutComments(read(path)).matchAll(/['"](\.[^'"]*)\.ts['"]/g)
       for (const [, to] of imports) reached.add(posix.join(path, '..', `${to}.d.ts`))
     }
+    const scripts = ['bash', 'fish', 'zsh'].map((shell) => `dist/cli/completion.${shell}`)
     const page = ['LICENSES.txt', 'icon.svg', 'index.html', 'page.css']
     const others = packed.filter((path) => path.startsWith('dist/') && !path.endsWith('.js'))
     expect(others.toSorted()).toEqual(
-      [...reached, ...page.map((name) => `dist/dashboard/page/${name}`)].toSorted(),
+      [...reached, ...scripts, ...page.map((name) => `dist/dashboard/page/${name}`)].toSorted(),
     )
   })
 
