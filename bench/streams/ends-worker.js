@@ -16,6 +16,8 @@ const Tick = t.type({
   size: t.number,
   buy: t.boolean,
 })
+/** As many as on a stock exchange. One symbol would always hit the caches of strings and subjects. */
+const SYMBOLS = Array.from({ length: 5_000 }, (_, at) => (50_000 + at * 311).toString(36).toUpperCase())
 const heard = new rxjs.BehaviorSubject(0)
 let heardBefore = 0
 let setup
@@ -25,7 +27,7 @@ let end
 function* ticks(count, bytes = setup.bytes) {
   const data = bytes === undefined ? undefined : Buffer.alloc(bytes, 1)
   for (let sequence = 0; sequence < count; sequence++) {
-    const tick = { symbol: 'ACME', sequence, price: 101.25, size: 300, buy: true }
+    const tick = { symbol: SYMBOLS[sequence % SYMBOLS.length], sequence, price: 101.25, size: 300, buy: true }
     yield data === undefined ? tick : { ...tick, data }
   }
 }
@@ -44,7 +46,7 @@ const CONTENDERS = {
     const published = new rxjs.Subject()
     if (pid > 0) rx.listen(node, Prices, 'eu.*').subscribe(onHeard)
     rx.serve(node, Ticks, ({ msg }) => ticks(...msg)).subscribe()
-    published.pipe(rx.publish(node, Prices, 'eu.acme')).subscribe()
+    published.pipe(rx.publish(node, Prices, ({ symbol }) => `eu.${symbol}`)).subscribe()
     return {
       connect: async (ports) => {
         for (const peer of ports.map(peerAt))
@@ -116,7 +118,7 @@ const CONTENDERS = {
       nats.subscribe('prices.eu.*', { callback: (_, message) => onHeard(message.json()) })
     return {
       connect: async () => void (await nats.flush()),
-      publish: (tick) => nats.publish('prices.eu.acme', JSON.stringify(tick)),
+      publish: (tick) => nats.publish(`prices.eu.${tick.symbol}`, JSON.stringify(tick)),
     }
   },
 }
