@@ -3,6 +3,7 @@ import * as t from 'io-ts'
 import { NEVER, concat, map, of, throwError, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
+import { CallMeters } from '../../src/services/flow/call-meters.ts'
 import type { World } from '../../src/testing.ts'
 import { AnyWork, Numbers, Work, cluster, upTo } from '../services/flow/cluster.ts'
 import { withGroup } from '../raft/store/simulated-group.ts'
@@ -198,4 +199,16 @@ it('a snapshot does not change, and the next one rebuilds only the entries that 
     expect([before, after].map((all) => all.map(({ succeeded }) => succeeded))).toEqual([[0, 0], [1, 0]])
     expect(after[1]).toBe(before[1])
   })
+})
+
+it('each read shows the calls that have started or begun to wait since the last one', () => {
+  const meters = new CallMeters(() => 0)
+  const meter = meters.of('provider', 'request', 'work')
+  const steps = [() => {}, () => meter.start(), () => meter.wait(1), () => meter.wait(-1), () => meter.cancel(0)]
+  const seen = steps.map((step) => {
+    step()
+    const { running, waiting } = meters.stats()![0]!
+    return [running, waiting]
+  })
+  expect(seen).toEqual([[0, 0], [1, 0], [0, 1], [1, 0], [0, 0]])
 })

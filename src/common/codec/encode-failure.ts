@@ -3,9 +3,6 @@ import { formatPath } from '../base/describe-value.ts'
 import { toText } from '../base/thrown-text.ts'
 import { NotEncodableError } from '../ports/codec.ts'
 
-/** The error text for an object that a getter changes while it is read. */
-export const CHANGED_KEYS = 'a value that cannot be written (a getter has changed its keys)'
-
 /** Thrown inside the encoder. Each enclosing level adds to the path as the failure propagates. */
 export class Failure {
   /** The containers and keys that lead to the offending value, from outermost to innermost. */

@@ -56,7 +56,7 @@ it.each([1, 19, 20, 129])('a table of %i ids is an ordinary object, in its order
   expect(Object.getPrototypeOf(copy)).toBe(Object.prototype)
 })
 
-it('each getter of an instance runs once, and one that deletes a field is refused', () => {
+it('each getter of an instance runs once, and may delete a later field', () => {
   class Entity {
     id = 1
   }
@@ -68,5 +68,5 @@ it('each getter of an instance runs once, and one that deletes a field is refuse
   const deleting = withGetter(function () {
     return Reflect.deleteProperty(this, 'last')
   })
-  expect(() => bytesOf({ deleting })).toThrow('msg.deleting: cannot carry a value that cannot be written')
+  expect(arrived(deleting)).toStrictEqual({ id: 1, own: true })
 })

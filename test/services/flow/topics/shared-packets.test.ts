@@ -1,4 +1,4 @@
-/** While a receipt is outstanding, topic messages wait to share a packet. Nothing else waits. */
+/** Topic messages that closely follow an unanswered request for a receipt wait to share a packet. */
 import { of } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
@@ -42,6 +42,19 @@ it('a lone message leaves at the end of its task, also after earlier ones', () =
   expect(results).toEqual([true, true, true])
 })
 
+it('a lone message leaves at once while an older receipt is outstanding', () => {
+  const { run, spend, relay, packets, environment } = setUpRelay()
+  let sent = 0
+  relay(1)
+  environment.scheduler.schedule(() => {
+    spend(20)
+    relay(2)
+    environment.microtask(() => (sent = packets()))
+  })
+  run(0)
+  expect(sent).toBe(2)
+})
+
 it('the messages of one turn share a packet behind the first, and keep their order', () => {
   const { run, relay, packets, environment, heard, results } = setUpRelay()
   const values = [1, 2, 3, 4, 5, 6]
@@ -65,7 +78,7 @@ it('a call does not wait with them, and takes them along', () => {
   expect(sent).toBe(2)
 })
 
-it('a message in every turn delays the packet for 5 ms, and a quiet turn ends the wait', () => {
+it('further messages in every turn delay a packet for 5 ms, and a single one waits for one turn', () => {
   const [tasks, microtasks]: (() => void)[][] = [[], []]
   let nowMs = 0
   const sentMs: number[] = []
@@ -77,7 +90,7 @@ it('a message in every turn delays the packet for 5 ms, and a quiet turn ends th
   const carrier = { pid: 2, send: () => sentMs.push(nowMs) }
   const packet = new PacketWriter(flowOf('test', setUp().one).mesh.codec)
   const association = new Association(carrier as never, 0 as never, packet, environment as never)
-  association.awaitsReceipt = true
+  association.receiptAskedMs = 0
   const writer = {
     isQueued: false,
     isUrgent: false,
@@ -87,12 +100,13 @@ it('a message in every turn delays the packet for 5 ms, and a quiet turn ends th
     writeUpTo: () => true,
     written: () => {},
   }
+  association.feed(writer)
   for (; nowMs < 12; nowMs++) {
-    if (nowMs <= 6) association.feed(writer)
+    if (nowMs <= 7) association.feed(writer)
     for (const work of tasks!.splice(0)) work()
     for (const work of microtasks!.splice(0)) work()
   }
-  expect(sentMs).toEqual([5, 7])
+  expect(sentMs).toEqual([5, 6, 7])
 })
 
 it('a receipt is acknowledged late, because nobody waits for that', () => {
@@ -107,4 +121,10 @@ it('a receipt is acknowledged late, because nobody waits for that', () => {
     return flowOf('test', two).mesh.listen().inFlight(1)
   })
   expect(inFlight).toEqual([1, 0])
+  for (let count = 0; count < 20; count++) {
+    rx.publishOne(one, AnyNews, 'a', count)
+    rx.whenPublished(one, AnyNews).subscribe()
+    run(50)
+  }
+  expect(flowOf('test', two).mesh.peers.get(1)!.association!.window.roundTripMs).toBeLessThanOrEqual(5)
 })
