@@ -83,7 +83,7 @@ function idsIn(bytes) {
 
 /**
  * Changes the first digits of each UUID. V8 remembers the keys of objects and their order, so it
- * decodes the same ids three times as fast a second time.
+ * decodes the same ids much faster a second time.
  * @type {(ids: { bytes: Buffer, at: number }[]) => void}
  */
 function renewIds(ids) {
