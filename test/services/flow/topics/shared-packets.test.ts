@@ -20,36 +20,50 @@ function setUpRelay() {
   run(1_000)
   heard.length = 0
   const { mesh } = flowOf('test', one)
+  const { environment } = mesh
   const association = mesh.peers.get(2)!.association!
   const before = association.window.sent
   const relay = (value: unknown) => {
     rx.publishOne(one, AnyNews, 'a', value)
-    rx.whenPublished(one, AnyNews).subscribe((isTrue) => results.push(isTrue))
+    // `await` subscribes in a microtask.
+    environment.microtask(() => rx.whenPublished(one, AnyNews).subscribe((isTrue) => results.push(isTrue)))
   }
-  const { environment } = mesh
-  return { one, run, spend, relay, heard, results, environment, packets: () => association.window.sent - before }
+  /** Runs `work` at the end of this task. */
+  const atEnd = (work: () => void, hops = 5): void => environment.microtask(hops === 0 ? work : () => atEnd(work, hops - 1))
+  return { one, run, spend, relay, heard, results, environment, atEnd, packets: () => association.window.sent - before }
 }
 
-it('a lone message leaves at the end of its task, also after earlier ones', () => {
-  const { run, relay, packets, environment, results } = setUpRelay()
+it('a lone message and its request for a receipt leave in one packet at the end of their task, also after earlier ones', () => {
+  const { run, relay, packets, atEnd, results } = setUpRelay()
   const sent: number[] = []
   for (const value of [1, 2, 3]) {
     relay(value)
-    environment.microtask(() => sent.push(packets()))
+    atEnd(() => sent.push(packets()))
     run(0)
   }
   expect(sent).toEqual([1, 2, 3])
   expect(results).toEqual([true, true, true])
 })
 
+it('a later request for a receipt does not defer itself', () => {
+  const { one, run, packets, atEnd } = setUpRelay()
+  let sent = 0
+  rx.publishOne(one, AnyNews, 'a', 1)
+  run(1)
+  rx.whenPublished(one, AnyNews).subscribe()
+  atEnd(() => (sent = packets()))
+  run(0)
+  expect(sent).toBe(2)
+})
+
 it('a lone message leaves at once while an older receipt is outstanding', () => {
-  const { run, spend, relay, packets, environment } = setUpRelay()
+  const { run, spend, relay, packets, environment, atEnd } = setUpRelay()
   let sent = 0
   relay(1)
   environment.scheduler.schedule(() => {
     spend(20)
     relay(2)
-    environment.microtask(() => (sent = packets()))
+    atEnd(() => (sent = packets()))
   })
   run(0)
   expect(sent).toBe(2)
@@ -66,13 +80,13 @@ it('the messages of one turn share a packet behind the first, and keep their ord
 })
 
 it('a call does not wait with them, and takes them along', () => {
-  const { one, run, relay, packets, environment } = setUpRelay()
+  const { one, run, relay, packets, environment, atEnd } = setUpRelay()
   let sent = 0
   relay(1)
   environment.scheduler.schedule(() => {
     relay(2)
     rx.request(one, rx.oneOf(), Work, 1).subscribe()
-    environment.microtask(() => (sent = packets()))
+    atEnd(() => (sent = packets()))
   })
   run(0)
   expect(sent).toBe(2)
@@ -90,7 +104,7 @@ it('further messages in every turn delay a packet for 5 ms, and a single one wai
   const carrier = { pid: 2, send: () => sentMs.push(nowMs) }
   const packet = new PacketWriter(flowOf('test', setUp().one).mesh.codec)
   const association = new Association(carrier as never, 0 as never, packet, environment as never)
-  association.receiptAskedMs = 0
+  association.noteReceiptRequest()
   const writer = {
     isQueued: false,
     isUrgent: false,
@@ -104,7 +118,7 @@ it('further messages in every turn delay a packet for 5 ms, and a single one wai
   for (; nowMs < 12; nowMs++) {
     if (nowMs <= 7) association.feed(writer)
     for (const work of tasks!.splice(0)) work()
-    for (const work of microtasks!.splice(0)) work()
+    while (microtasks!.length > 0) microtasks!.shift()!()
   }
   expect(sentMs).toEqual([5, 6, 7])
 })
