@@ -214,7 +214,7 @@ describe('shrinking an async failure', () => {
   })
 })
 
-it('stops soon after its first plan if that has taken long to shrink', { tags: 'slow' }, () => {
+it('stops soon after its first plan if that has taken long to shrink', { tags: ['slow', 'simulation'] }, () => {
   const scenario: Scenario = {
     peers: 2,
     untilMs: 10_000,
