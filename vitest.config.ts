@@ -2,21 +2,21 @@ import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { FULL_ONLY } from './.ci/full-only.js'
-import { bindImports } from './test/bind-imports.ts'
-import { LongestFirst } from './test/longest-first.ts'
-import { resultsReporter } from './test/results-reporter.ts'
-import { SuiteReporter } from './test/suite-reporter.ts'
-import { ALONE, SHARED, TAGGED, TOOLS } from './test/suites.ts'
+import { bindImports } from './test/support/bind-imports.ts'
+import { LongestFirst } from './test/support/longest-first.ts'
+import { resultsReporter } from './test/support/results-reporter.ts'
+import { SuiteReporter } from './test/support/suite-reporter.ts'
+import { ALONE, SHARED, TAGGED, TOOLS } from './test/support/suites.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url))
 
-const ALL = 'test/**/*.test.ts'
+const ALL = '{test,tools/*/test}/**/*.test.ts'
 /** They load libzmq, which ends its process where it fails, or send a signal to their own process. */
-const ISOLATED = 'test/**/*.isolated.test.ts'
-const SLOW = 'test/**/*.slow.test.ts'
+const ISOLATED = '{test,tools/*/test}/**/*.isolated.test.ts'
+const SLOW = '{test,tools/*/test}/**/*.slow.test.ts'
 
 /** Not for the slow tests with a process of their own: they break real servers and disks, so their warnings depend on timing. */
-const setupFiles = ['test/refuse-warnings.ts']
+const setupFiles = ['test/support/refuse-warnings.ts']
 const RESULTS = process.env['TEST_RESULTS']
 const LEFT_OUT = process.env['TEST_SCOPE'] === 'gate' ? FULL_ONLY : []
 /**
@@ -61,7 +61,7 @@ export default defineConfig({
     pool: 'forks',
     // The second suite, and each later run, transforms only the files that have changed.
     experimental: { fsModuleCache: true },
-    setupFiles: ['test/cpu-time.ts', 'test/setup.ts'],
+    setupFiles: ['test/support/cpu-time.ts', 'test/support/setup.ts'],
     // Slow tests wait half of the time: with one worker per core, the cores do. Quick tests hardly
     // wait, and each worker loads the library, so `npm test` has one per core.
     maxWorkers: availableParallelism() + 1,

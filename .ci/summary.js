@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { FULL_ONLY } from './full-only.js'
 
 /**
- * @typedef {object} Results as checks/steps.js and test/results-reporter.ts write them
+ * @typedef {object} Results as tools/checks/steps.js and test/support/results-reporter.ts write them
  * @property {number} passed
  * @property {number} failed
  * @property {{ title: string, skipped?: string }[]} [steps]

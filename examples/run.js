@@ -36,7 +36,7 @@ function build() {
   // Remove any package.json there, so that `rx-cluster` resolves to the package above it.
   rmSync(new URL('package.json', BUILT), { force: true })
   const isBuilt = existsSync(new URL('../dist/index.js', HERE))
-  if (!isBuilt && run(path(new URL('../build/run.js', HERE))) !== 0) return 1
+  if (!isBuilt && run(path(new URL('../tools/build/run.js', HERE))) !== 0) return 1
   cpSync(new URL('board/page.html', HERE), new URL('examples/board/page.html', BUILT))
   return run(tsc, '-p', path(new URL('tsconfig.json', HERE)))
 }

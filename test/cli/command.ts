@@ -2,9 +2,9 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { join } from 'node:path'
-import { Program } from '../../harness/program.js'
+import { Program } from '../../tools/harness/program.js'
 import { runProgram } from '../../src/cli/program.ts'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { vi } from 'vitest'
 
 /** The built program. */

@@ -4,12 +4,12 @@ import { chmodSync, existsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { quotedPath, quotedRemotePath } from '../../src/common/runtime/shell-words.ts'
 import { systemError } from '../../src/common/base/system-error.ts'
 import { readSecrets } from '../../src/common/keys/read-secrets.ts'
 import { explainBindError } from '../../src/node/transports/net/bind-error.ts'
-import { IS_WINDOWS } from '../windows.ts'
+import { IS_WINDOWS } from '../support/windows.ts'
 
 const ODD_NAME = "my secret $(touch x) it's"
 const paste = (command: string | undefined, cwd: string) => execFileSync('sh', ['-c', command ?? 'false'], { cwd, encoding: 'utf8' })

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
-import { loadAsWindows } from '../windows.ts'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
+import { loadAsWindows } from '../support/windows.ts'
 
 await loadAsWindows()
 const { mkdirCommand, quotedRemotePath, quotedPath } = await import('../../src/common/runtime/shell-words.ts')

@@ -2,10 +2,10 @@
 import { chmodSync, lstatSync, readFileSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { replaceFile } from '../../src/cli/write-files.ts'
 import { fs } from '../../src/common/files/windows.ts'
-import { IS_WINDOWS } from '../windows.ts'
+import { IS_WINDOWS } from '../support/windows.ts'
 
 it('replaceFile syncs the new content while the old file is still in place', async () => {
   const path = join(tempFolder(), 'cluster.json')

@@ -4,16 +4,16 @@ import { createWriteStream, readFileSync, truncateSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { describe, expect, it } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { readRecording } from '../../src/cli/show/read-recording.ts'
 import { parseRecording } from '../../src/node/recording/recording-text.ts'
 import { restoreReplica, restoreStore } from '../../src/raft.ts'
 import { contentOf, failure, localGroup, unversioned } from '../raft/backup/local-group.ts'
-import { IS_WINDOWS } from '../windows.ts'
+import { IS_WINDOWS } from '../support/windows.ts'
 
 const MIB = 2 ** 20
 const LOG = 'GET /orders 200\n'
-const RECORDING = new URL('../compatibility/fixtures/39af106a/recording.jsonl', import.meta.url)
+const RECORDING = new URL('../compatibility/fixtures/0.11.0/recording.jsonl', import.meta.url)
 
 /** Writes `content` to a new named pipe. `written` rejects if the reader closes it early. */
 function pipeOf(content: Buffer): { path: string; written: Promise<void> } {

@@ -1,4 +1,7 @@
-/** Files that earlier releases wrote with `fixtures/write.js`. */
+/**
+ * Files that earlier releases wrote with `fixtures/write.js`, in one folder per release. A folder
+ * that ends in `-dev` has files of a build that preceded its release.
+ */
 import { fileURLToPath } from 'node:url'
 
 export const fixture = (path: string): string =>

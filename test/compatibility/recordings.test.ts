@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
 import { merge, of } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { RELEASES, releasesSince } from '../../checks/upgrade/releases.js'
+import { RELEASES, releasesSince } from '../../tools/checks/upgrade/releases.js'
 import {
   DEFAULT_LIMITS,
   defineStream,
@@ -33,7 +33,7 @@ describe.each(RELEASES)('a recording of %s', (release) => {
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },
       { type: 'sent', to: 2, msgId: 1000, msg: VALUES },
-      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8', '39af106a', 'db842b13', '689d1967'].includes(release) ? links.toReversed() : links),
+      ...(['0.5.0', '0.7.0', '0.9.0', '0.10.0', '0.11.0', '0.13.0', '0.14.0'].includes(release) ? links.toReversed() : links),
       { type: 'received', from: 2, re: 1000, msg: 'thanks' },
       { type: 'sent', to: 3, msgId: 1001, msg: 'never sent' },
       { type: 'dead', to: 3, msgId: 1001, reason: 'cancelled', outcome: 'not-delivered' },
@@ -52,7 +52,7 @@ describe.each(RELEASES)('a recording of %s', (release) => {
   })
 })
 
-it.each(releasesSince('d40fa77c'))('replays the streams and topics of %s as the same', (release) => {
+it.each(releasesSince('0.3.0'))('replays the streams and topics of %s as the same', (release) => {
   const isNumber = (value: unknown): value is number => typeof value === 'number'
   const Count = defineStream({ name: 'count', request: isNumber, value: isNumber })
   const News = defineTopic({ name: 'news', value: isNumber })
@@ -70,7 +70,7 @@ it.each(releasesSince('d40fa77c'))('replays the streams and topics of %s as the 
 })
 
 it('parses and replays a recording of version 3 that has every limit, as the next release may write it', () => {
-  const [header = '', ...events] = textOf('d0e03ef6').split('\n')
+  const [header = '', ...events] = textOf('0.16.0').split('\n')
   const fields = JSON.parse(header)
   const newer = { connect: 'eager', idleMs: 9_000, maxStreams: 9, maxDirectoryEntries: 9, topicBufBytes: 9_000, maxStallMs: 9_000, callsAfterStall: 'wait', maxTurnMs: 90 }
   const limits = { ...fields.limits, ...newer }
@@ -81,7 +81,7 @@ it('parses and replays a recording of version 3 that has every limit, as the nex
 })
 
 it('translates the link states and dead-letter reasons of version 1', () => {
-  const text = textOf('e7af05f')
+  const text = textOf('0.1.0')
     .replace(/connecting|down/g, 'busy')
     .replace('withdrawn', 'peer-gone')
   const { peers, events } = parseRecording(text)
@@ -92,15 +92,15 @@ it('translates the link states and dead-letter reasons of version 1', () => {
   ])
 })
 
-it('reads the error data of b3f46108 as plain JSON, and keeps it when it is written again', () => {
-  const recording = parseRecording(readFileSync(fixture('b3f46108/error-recording.jsonl'), 'utf8'))
+it('reads the error data of 0.4.0 as plain JSON, and keeps it when it is written again', () => {
+  const recording = parseRecording(readFileSync(fixture('0.4.0/error-recording.jsonl'), 'utf8'))
   const data = recording.events.flatMap((event) => (event.type === 'received' ? [event.error?.data] : []))
   expect(data).toEqual([{ balance: { $bigint: '12' } }, { retryAt: '1970-01-01T00:00:00.000Z', bytes: { 0: 1 } }])
   expect(parseRecording(renderRecording(recording))).toEqual(recording)
 })
 
 it('reads the error data in a recording of version 3 with its dates and bytes', () => {
-  const text = readFileSync(fixture('cf52dfcf/error-recording.jsonl'), 'utf8')
+  const text = readFileSync(fixture('0.5.0/error-recording.jsonl'), 'utf8')
   expect(text).toContain('"version":3')
   const recording = parseRecording(text)
   const data = recording.events.flatMap((event) => (event.type === 'received' ? [event.error?.data] : []))
@@ -108,7 +108,7 @@ it('reads the error data in a recording of version 3 with its dates and bytes', 
   expect(parseRecording(renderRecording(recording))).toEqual(recording)
 })
 
-describe.each(releasesSince('ac3601b0'))('a server of %s with a retained map', (release) => {
+describe.each(releasesSince('0.9.0'))('a server of %s with a retained map', (release) => {
   it.each(Object.keys(ABSENCES))('answers its caller in a replay after the %s', (absence) => {
     const recording = parseRecording(readFileSync(fixture(`${release}/${absence}-recording.jsonl`), 'utf8'))
     expect(replayRecording(recording, priceServerOf(library))).toMatchObject({ same: true })
@@ -117,12 +117,12 @@ describe.each(releasesSince('ac3601b0'))('a server of %s with a retained map', (
   })
 })
 
-it.each(releasesSince('db842b13'))('replays a fetch that overtook a burst in %s', (release) => {
+it.each(releasesSince('0.13.0'))('replays a fetch that overtook a burst in %s', (release) => {
   const text = gunzipSync(readFileSync(fixture(`${release}/burst-recording.jsonl.gz`))).toString()
   expect(replayRecording(parseRecording(text), burstOf(library)).same).toBe(true)
 })
 
-it.each(releasesSince('689d1967'))('replays an import that awaited its listener in %s', (release) => {
+it.each(releasesSince('0.14.0'))('replays an import that awaited its listener in %s', (release) => {
   const text = readFileSync(fixture(`${release}/import-recording.jsonl`), 'utf8')
   const recording = parseRecording(text)
   expect(replayRecording(recording, importOf(library)).same).toBe(true)

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { firstValueFrom as first, take, toArray } from 'rxjs'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { releasesSince } from '../../checks/upgrade/releases.js'
+import { releasesSince } from '../../tools/checks/upgrade/releases.js'
 import { localConfig } from '../../examples/local-config.ts'
 import { type ClusterNode, createNode } from '../../src/index.ts'
 import { fileStorage, openReplica, openStore, restoreReplica, updateOnce } from '../../src/raft.ts'
@@ -29,7 +29,7 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-const RELEASES = releasesSince('9a43740')
+const RELEASES = releasesSince('0.2.0')
 const LIST = {
   initial: () => ({ items: [] as unknown[] }),
   apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
@@ -69,8 +69,8 @@ it.each(RELEASES)(
     const stores = await openAll()
     const lists = await Promise.all(stores.map((store) => first(store.list(''))))
     expect(lists).toMatchObject([ENTRIES, ENTRIES, ENTRIES])
-    // The log of 39af106a has a renewal of the older lease, which therefore expires last.
-    const expired = release === '39af106a' ? ['tail', 'snapshot'] : ['snapshot', 'tail']
+    // The log of 0.11.0 has a renewal of the older lease, which therefore expires last.
+    const expired = release === '0.11.0' ? ['tail', 'snapshot'] : ['snapshot', 'tail']
     for (const store of stores) {
       await expect
         .poll(() => store.replica.status.value.voters, { timeout: 20_000 })
@@ -96,7 +96,7 @@ it.each(RELEASES)(
 )
 
 it.each(
-  releasesSince('b2c1d4b9').flatMap((release) => [
+  releasesSince('0.7.0').flatMap((release) => [
     ['closed', release],
     ['crashed', release],
   ]),
@@ -113,12 +113,12 @@ it.each(
 })
 
 it.each([
-  ['closed', 'store-4', 0],
-  ['crashed', 'store-4', 2],
-  ['closed', 'd0e03ef6', 0],
-  ['crashed', 'd0e03ef6', 2],
+  ['closed', '0.16.0-dev', 0],
+  ['crashed', '0.16.0-dev', 2],
+  ['closed', '0.16.0', 0],
+  ['crashed', '0.16.0', 2],
 ])('ends only the marked empty leases in a %s folder of store version 4 (%s)', async (name, source, held) => {
-  const { open, path } = await unpack('d0e03ef6')
+  const { open, path } = await unpack('0.16.0')
   execFileSync('tar', ['-xzf', fixture(`${source}/sessions.tar.gz`), '-C', path])
   const [node, options] = await open('store', 1, [1])
   const store = openStore(node, { ...options, storage: fileStorage(join(path, name)) })
@@ -132,7 +132,7 @@ it.each([
   expect(await first(store.list(''))).toMatchObject(sessions)
 })
 
-describe.each(releasesSince('01228765'))('the markers of updateOnce of %s', (release) => {
+describe.each(releasesSince('0.12.0'))('the markers of updateOnce of %s', (release) => {
   it.each(['closed', 'crashed'])('stop repeats in a %s folder until they expire', async (name) => {
     const { open, path } = await unpack(release)
     execFileSync('tar', ['-xzf', fixture(`${release}/markers.tar.gz`), '-C', path])
@@ -149,7 +149,7 @@ describe.each(releasesSince('01228765'))('the markers of updateOnce of %s', (rel
   })
 })
 
-describe.each(releasesSince('db842b13'))('the fingerprints of updateOnce of %s', (release) => {
+describe.each(releasesSince('0.13.0'))('the fingerprints of updateOnce of %s', (release) => {
   it.each(['closed', 'crashed'])('tell a repeat from a reused id in a %s folder', async (name) => {
     const { open, path } = await unpack(release)
     execFileSync('tar', ['-xzf', fixture(`${release}/fingerprints.tar.gz`), '-C', path])
@@ -186,7 +186,7 @@ it.each(RELEASES.slice(1))('restores the backup of a replica of %s', async (rele
 })
 
 it.each(RELEASES)('the folders of the store of %s name their format', async (release) => {
-  const format = release === '9a43740' ? 1 : 2
+  const format = release === '0.2.0' ? 1 : 2
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {
     expect(readFileSync(join(path, `store-${pid}/identity`), 'utf8')).toContain(
@@ -214,10 +214,10 @@ it.each(RELEASES)('restores the backup of a store of %s', async (release) => {
 })
 
 it('restores a backup of version 2, with its expiring keys and markers', async () => {
-  const { open, config } = await unpack('d0e03ef6')
+  const { open, config } = await unpack('0.16.0')
   const store = openStore(...(await open('store', 1, [1])))
   await store.list('')
-  const restored = await command('store', 'restore', config, fixture('store-backup-2/expiring-backup.jsonl'), '--as', '5')
+  const restored = await command('store', 'restore', config, fixture('0.17.0-dev/expiring-backup.jsonl'), '--as', '5')
   expect(restored).toMatchObject({ code: 0, out: expect.stringContaining('14 keys restored; 1 key had expired') })
   for (const [key, value] of Object.entries(VALUES)) {
     expect((await store.get(`permanent/${key}`))?.lease).toBeUndefined()

@@ -4,7 +4,7 @@ import { DEFAULT_LIMITS, createNode, memoryTransport } from '../../src/index.ts'
 import { clusterCommand, parsePlan, runMarbleTests } from '../../src/testing.ts'
 import { fixture } from './fixtures.ts'
 
-it.each(['e7af05f', '9a43740'])('createNode opens the config file of %s', async (release) => {
+it.each(['0.1.0', '0.2.0'])('createNode opens the config file of %s', async (release) => {
   const transport = memoryTransport({ microtask: queueMicrotask })
   await using node = await createNode(fixture(`${release}/config.json`), 1, { transport })
   expect(node.recording()?.limits).toMatchObject({ recordEvents: 99, peerTimeoutMs: 7000 })

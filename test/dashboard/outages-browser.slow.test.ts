@@ -3,8 +3,8 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { type Browser, type Page, chromium } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { freePortRange } from '../../harness/port-range.js'
-import { SKIP_NOTE, executablePath } from '../chromium.ts'
+import { freePortRange } from '../../tools/harness/port-range.js'
+import { SKIP_NOTE, executablePath } from '../support/chromium.ts'
 import { RunningCommand } from '../cli/command.ts'
 
 const PATIENCE = { timeout: 60_000, interval: 200 }

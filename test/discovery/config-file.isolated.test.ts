@@ -19,9 +19,9 @@ import { configFile } from '../../src/discovery.ts'
 import { createNode, health, metricsText } from '../../src/index.ts'
 import { join } from 'node:path'
 import { observedBy } from '../../src/discovery/peer-source.ts'
-import { tempFolder } from '../../harness/temp-folder.js'
-import { allowWarnings } from '../warnings.ts'
-import { IS_WINDOWS } from '../windows.ts'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
+import { allowWarnings } from '../support/warnings.ts'
+import { IS_WINDOWS } from '../support/windows.ts'
 
 const content = (...pids: readonly number[]): string =>
   JSON.stringify({ peers: pids.map((pid) => ({ pid, endpoint: `tcp://127.0.0.1:${7000 + pid}` })) })

@@ -2,7 +2,7 @@
 import { firstValueFrom, from, timeout } from 'rxjs'
 import { dns } from '../../src/discovery.ts'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { NameServer } from '../../harness/name-server.js'
+import { NameServer } from '../../tools/harness/name-server.js'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import system from 'node:dns'

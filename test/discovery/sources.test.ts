@@ -8,7 +8,7 @@ import { World, endpointOf } from '../node/world.ts'
 import { collect } from '../node/collect.ts'
 import { clusterErrorOf } from '../node/config/sample-configs.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { allowWarnings } from '../warnings.ts'
+import { allowWarnings } from '../support/warnings.ts'
 
 const peer = (pid: number, endpoint = endpointOf(pid)): Peer => ({ pid, endpoint })
 const peers = (...list: readonly Peer[]): Peers => new Map(list.map((one) => [one.pid, one]))

@@ -4,7 +4,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { parseHTML } from 'linkedom'
 import { beforeAll, expect, it } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { ENTRIES, docstringOf, exportsOf } from '../guards/declarations.ts'
 import { ROOT } from '../guards/sources.ts'
 
@@ -13,7 +13,7 @@ const lettersOf = (text: string) => text.replaceAll(/[^a-z]/gi, '')
 
 beforeAll(() => {
   const folder = join(tempFolder(), 'api')
-  execFileSync('npm', ['run', '-s', '--prefix', 'build/docs', 'write', '--', '--out', folder], { cwd: ROOT })
+  execFileSync('npm', ['run', '-s', '--prefix', 'tools/build/docs', 'write', '--', '--out', folder], { cwd: ROOT })
   for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
     if (path.endsWith('.html')) pages.set(path, parseHTML(readFileSync(join(folder, path), 'utf8')).document)
 }, 300_000)

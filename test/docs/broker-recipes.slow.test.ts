@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { io } from 'socket.io-client'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { parse } from 'yaml'
-import { NameServer } from '../../harness/name-server.js'
-import { Program } from '../../harness/program.js'
+import { NameServer } from '../../tools/harness/name-server.js'
+import { Program } from '../../tools/harness/program.js'
 import { eventually, next } from '../socket-io/clients.ts'
 import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'
@@ -71,7 +71,7 @@ function start(file: string, aliases: string[], variables: Record<string, string
   const host = `${network}.${++hosts}`
   for (const alias of aliases) names.addresses.set(alias, [...(names.addresses.get(alias) ?? []), host])
   const env = { ...variables, POD_IP: host, NAME_SERVER: nameServer }
-  const program = new Program([process.execPath, '--import', absolute('harness/use-name-server.js'), file], { cwd, env })
+  const program = new Program([process.execPath, '--import', absolute('tools/harness/use-name-server.js'), file], { cwd, env })
   onTestFinished(async () => void (await program.kill()))
   return program
 }

@@ -4,9 +4,8 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { format } from 'node:util'
 import { join } from 'node:path'
-import { usageContextOf } from '../../harness/usage-context.js'
+import { usageContextOf } from '../../tools/harness/usage-context.js'
 import { fencesOf } from './fences.ts'
-import { GROUPS } from './operators-page.ts'
 
 /** One block, in a file of its own. */
 export interface CodeBlock {
@@ -26,18 +25,6 @@ const CONSOLE_LOG = /console\.log\(.*\/\/ (.*)$/
 const CONTINUATION = /^\s*\/\/ (.*)$/
 /** The kinds of blocks. */
 export const BLOCK = /^ts( no-run| test| usage)?$/
-/** What a ` ```ts usage ` leaves out, in one line. */
-const USAGE_PRELUDE = [
-  "import { z } from 'zod'",
-  "import { catchError, filter, map, mergeMap, of, takeUntil, timer } from 'rxjs'",
-  `import { ${[...Object.values(GROUPS).flat(), 'defineRequest'].join(', ')} } from 'rx-cluster'`,
-  "import { defineStream, observe, oneOf, serve } from 'rx-cluster'",
-  "import { definePresence, defineTopic, listen, presence, publish, track } from 'rx-cluster'",
-  "import { configFile, dns, fixed, seeds, steady, union } from 'rx-cluster/discovery'",
-  "declare const node: import('rx-cluster').ClusterNode",
-  "declare const Vote: z.ZodObject<{ type: z.ZodLiteral<'vote'>; term: z.ZodNumber }>",
-  'declare const save: (message: unknown) => Promise<void>',
-].join(';')
 /** Stands for the text of the next fence that has no language. */
 const NEXT_FENCE = '↓ below'
 
@@ -61,7 +48,7 @@ export function writeBlocks(text: string, path: string): readonly CodeBlock[] {
   mkdirSync(folder, { recursive: true })
   return fences.map(({ info, body, line }) => {
     const file = new URL(`line-${line + 1}.ts`, folder)
-    const prelude = info === 'ts usage' ? `${USAGE_PRELUDE};${usageContextOf(body)};` : ''
+    const prelude = info === 'ts usage' ? `${usageContextOf(body)};` : ''
     writeFileSync(file, `${prelude}${'\n'.repeat(line)}${body}\n`)
     return {
       location: `${path}:${line + 1}`,

@@ -11,7 +11,7 @@ const SAMPLES = [
     .filter(({ path }) => !/CHANGELOG|appendix|upgrade/.test(path))
     .flatMap(({ path, text }) => fencesOf(text).map(({ body }) => ({ path, text: body }))),
   ...['.ts', '.js'].flatMap((suffix) => filesBelow('examples', suffix)),
-  ...['faults/week', 'faults/samples'].flatMap((folder) => filesBelow(folder, '.js')),
+  ...['tools/faults/week', 'tools/faults/samples'].flatMap((folder) => filesBelow(folder, '.js')),
   ...filesBelow('src', '.ts').flatMap(({ path, text }) =>
     (text.match(/\/\*\*[^]*?\*\//g) ?? []).map((docstring) => ({
       path,
@@ -25,7 +25,7 @@ it('finds the samples of the manual, the examples, the week and the docstrings',
     'docs/tutorial/first-service.md',
     'examples/chat/main.ts',
     'examples/deploy/fastify.js',
-    'faults/week/instance.js',
+    'tools/faults/week/instance.js',
     'src/discovery/joining/join-cluster.ts',
     'src/nestjs/cluster-module.ts',
   ]

@@ -1,19 +1,37 @@
-/** The source files of the public operators. */
-import { readFileSync, readdirSync } from 'node:fs'
+/** The public operators, as the groups in `src/index.ts` list them. */
+import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 
-const ROOT = new URL('../../', import.meta.url)
-const paths = [
-  ...readdirSync(new URL('src/operators/', ROOT))
-    .filter((file) => file.endsWith('.ts'))
-    .map((file) => `src/operators/${file}`),
-  ...['handle', 'reply-with', 'request'].map((name) => `src/services/requests/${name}.ts`),
-]
+/** The source file of an operator. */
+export interface OperatorSource {
+  /** Its path from the root of the repository. */
+  readonly path: string
+  /** Its name without `.ts`: `group-by-peer`. */
+  readonly name: string
+  readonly group: string
+  readonly text: string
+}
 
-export const OPERATOR_SOURCES = paths
-  .map((path) => ({
-    path,
-    name: basename(path, '.ts'),
-    text: readFileSync(new URL(path, ROOT), 'utf8'),
-  }))
-  .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+
+const GROUP = /^\/\/ Operators: (.+)\n((?:export .*\n)+)/gm
+
+/** Every operator, in the order of the manual. */
+export const OPERATOR_SOURCES: readonly OperatorSource[] = [
+  ...read('src/index.ts').matchAll(GROUP),
+].flatMap(([, group = '', lines = '']) =>
+  [...lines.matchAll(/'\.\/(.+)'/g)].map(([, file = '']) => ({
+    path: `src/${file}`,
+    name: basename(file, '.ts'),
+    group,
+    text: read(`src/${file}`),
+  })),
+)
+
+/** The exported names of the operators. */
+export const OPERATORS: readonly string[] = OPERATOR_SOURCES.map(({ name }) => camelCase(name))
+
+/** `group-by-peer` → `groupByPeer`. */
+export function camelCase(name: string): string {
+  return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase())
+}

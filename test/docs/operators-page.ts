@@ -1,20 +1,5 @@
 /** The page `docs/reference/operators.md`, made from the docstrings of `src/operators`. */
-
-/** One file of `src/operators`. */
-export interface OperatorSource {
-  /** Its name without `.ts`: `group-by-peer`. */
-  readonly name: string
-  readonly text: string
-}
-
-/** Every operator, in the order in which a reader needs them. */
-export const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  Send: ['broadcast', 'toPeer', 'sendTo', 'heartbeat'],
-  Receive: ['fromPeer', 'byType', 'groupByPeer', 'decodeMessage', 'dedupe', 'boundedMergeMap'],
-  'Request and reply': ['request', 'replyWith', 'handle', 'retryBackoff'],
-  'Decide together': ['withSelf', 'quorum', 'majority'],
-  'Detect failures': ['detectFailures'],
-}
+import { type OperatorSource, camelCase } from './operator-sources.ts'
 
 const HEAD = `# Operators
 
@@ -34,31 +19,17 @@ const COLUMNS_MAX = 100
 /**
  * Renders the page.
  *
- * @throws Error if a docstring is missing, or if an operator is in no group
+ * @throws Error if a docstring is missing
  */
 export function operatorsPage(sources: readonly OperatorSource[]): string {
-  const ungrouped = new Map(sources.map((source) => [camelCase(source.name), source]))
-  const contents: string[] = []
-  const sections: string[] = []
-  for (const [group, names] of Object.entries(GROUPS)) {
-    const links = names.map((name) => `[\`${name}\`](#${name.toLowerCase()})`)
-    contents.push(`- ${group}: ${links.join(', ')}`)
-    for (const name of names) {
-      const source = ungrouped.get(name)
-      if (source === undefined) throw new Error(`there is no src/operators/${kebabCase(name)}.ts`)
-      ungrouped.delete(name)
-      sections.push(section(name, source.text))
-    }
-  }
-  const [missing] = ungrouped.keys()
-  if (missing !== undefined) throw new Error(`${missing} is in no group: add it to GROUPS`)
+  const groups = new Set(sources.map(({ group }) => group))
+  const contents = [...groups].map((group) => {
+    const names = sources.filter((one) => one.group === group).map(({ name }) => camelCase(name))
+    return `- ${group}: ${names.map((name) => `[\`${name}\`](#${name.toLowerCase()})`).join(', ')}`
+  })
+  const sections = sources.map(({ name, text }) => section(camelCase(name), text))
   const list = contents.flatMap((line) => wrap(line, '  ')).join('\n')
   return [HEAD, list, '', ...sections].join('\n')
-}
-
-/** `group-by-peer` → `groupByPeer`. */
-export function camelCase(name: string): string {
-  return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase())
 }
 
 /** `groupByPeer` → `group-by-peer`. */

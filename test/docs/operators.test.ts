@@ -1,7 +1,8 @@
 /** `docs/reference/operators.md` has what the docstrings of the operators have. */
 import { expect, it } from 'vitest'
-import { camelCase, kebabCase, operatorsPage } from './operators-page.ts'
-import { OPERATOR_SOURCES as sources } from './operator-sources.ts'
+import { filesIn } from '../guards/sources.ts'
+import { kebabCase, operatorsPage } from './operators-page.ts'
+import { OPERATOR_SOURCES as sources, camelCase } from './operator-sources.ts'
 
 it('docs/reference/operators.md is up to date: if not, run this file with -u', async () => {
   await expect(operatorsPage(sources)).toMatchFileSnapshot('../../docs/reference/operators.md')
@@ -14,16 +15,16 @@ it('every operator has a picture, and a usage', () => {
   expect(sections.filter((text) => !usage.test(text))).toEqual([])
 })
 
-it('an operator without a docstring, or in no group, is an error', () => {
-  const bare = { name: 'to-peer', text: 'export function toPeer(): void {\n}' }
-  const others = sources.filter(({ name }) => name !== 'to-peer')
-  expect(() => operatorsPage([...others, bare])).toThrow('toPeer has no docstring')
-  const text = '/** New. */\nexport function newOne(): void {\n}'
-  const plain = { name: 'to-peer', text: `/** Sends. */\n${bare.text}` }
-  expect(() => operatorsPage([...others, plain])).toThrow('toPeer has no usage')
-  const extra = { name: 'new-one', text }
-  expect(() => operatorsPage([...sources, extra])).toThrow('newOne is in no group')
-  expect(() => operatorsPage(others)).toThrow('there is no src/operators/to-peer.ts')
+it('every file of src/operators is in a group of src/index.ts', () => {
+  const files = filesIn('src/operators').filter((path) => !path.includes('/internal/'))
+  expect(sources.map(({ path }) => path)).toEqual(expect.arrayContaining([...files]))
+})
+
+it('an operator without a docstring or a usage is an error', () => {
+  const bare = { path: '', name: 'to-peer', group: 'Send', text: 'export function toPeer(): void {\n}' }
+  expect(() => operatorsPage([bare])).toThrow('toPeer has no docstring')
+  const plain = { ...bare, text: `/** Sends. */\n${bare.text}` }
+  expect(() => operatorsPage([plain])).toThrow('toPeer has no usage')
 })
 
 it('names of files and of operators', () => {

@@ -1,6 +1,6 @@
 /** The recipe `onScheduleOnce`, as it stands in the manual. */
 // @module-tag simulation
-import { collectWarnings } from '../habits/kit.ts'
+import { collectWarnings } from '../api/kit.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cron } from 'croner'
 import { expect, it } from 'vitest'

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import type { Limits } from '../../src/common/model/limits.ts'
 import { servicesOf } from '../../src/common/ports/node-services.ts'
 import { createNode } from '../../src/index.ts'

@@ -1,6 +1,6 @@
 /**
  * After each fault, every store sample works again, or has ended its process. The deploy recipes need
- * real processes, so `test/deploy/store-faults.slow.test.ts` has them.
+ * real processes, so `test/examples/deploy/store-faults.slow.test.ts` has them.
  */
 // @module-tag simulation
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,7 +10,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import type { ClusterNode } from '../../src/index.ts'
 import { type Store, connectStore, openStore } from '../../src/raft.ts'
 import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts'
-import { collectWarnings } from '../habits/kit.ts'
+import { collectWarnings } from '../api/kit.ts'
 import { STORE_SAMPLES, type StoreSample, runSample } from './store-samples.ts'
 
 const MEMBERS = [1, 2, 3]

@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { createNode } from 'rx-cluster'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 // @ts-ignore The harness is JavaScript without declarations.
-import { freePorts } from '../../harness/ports.js'
+import { freePorts } from '../../tools/harness/ports.js'
 import { MAIN, directory } from '../cli/command.ts'
 import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'

@@ -18,11 +18,11 @@ import { linesFrom } from '../../examples/browsers/page.ts'
 import * as sse from '../../examples/browsers/sse.ts'
 import * as trpc from '../../examples/browsers/trpc.ts'
 import * as ws from '../../examples/browsers/web-socket.ts'
-import { freePortRange } from '../../harness/port-range.js'
-import { freePorts } from '../../harness/ports.js'
+import { freePortRange } from '../../tools/harness/port-range.js'
+import { freePorts } from '../../tools/harness/ports.js'
 import { type ClusterNode, clearRetained, createNode, publishOne, retainedMap } from '../../src/index.ts'
-import { SKIP_NOTE, hasNginx, startNginx } from '../nginx.ts'
-import { startNode } from '../processes.ts'
+import { SKIP_NOTE, hasNginx, startNginx } from '../support/nginx.ts'
+import { startNode } from '../support/processes.ts'
 
 const PATIENCE = { timeout: 20_000 }
 

@@ -13,7 +13,7 @@ import {
 } from './raw-peer.ts'
 import { leave, ping, pong, refused, batch, u16, u32, u64, u8, welcome } from './raw-peer.ts'
 import { type OutputLine, SKIP_NOTE, PYTHON, PythonNode, stopAll } from './python-node.ts'
-import { type Proxy as TcpProxy, openProxy } from '../../faults/common/proxy.js'
+import { type Proxy as TcpProxy, openProxy } from '../../tools/faults/common/proxy.js'
 import { afterEach, describe, expect, it } from 'vitest'
 
 const openSockets: (RawCaller | RawListener | TcpProxy)[] = []

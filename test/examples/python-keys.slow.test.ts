@@ -8,7 +8,7 @@ import { formatKey } from '../../src/common/keys/key-text.ts'
 import { generateKeyPair } from '../../src/common/keys/x25519.ts'
 import { join } from 'node:path'
 import { spawnSync } from 'node:child_process'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 
 const IMPORTS = 'import nacl, zmq, sys; sys.exit(not zmq.has("curve"))'
 const HAS_KEYS = PYTHON !== undefined && spawnSync(PYTHON, ['-c', IMPORTS]).status === 0

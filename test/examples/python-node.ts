@@ -1,7 +1,7 @@
 /** Runs Python nodes as processes, and reads their lines. */
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { Program } from '../../harness/program.js'
+import { Program } from '../../tools/harness/program.js'
 
 /** The folder of the example. */
 export const PYTHON_DIR = fileURLToPath(new URL('../../examples/python/', import.meta.url))

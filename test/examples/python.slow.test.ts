@@ -19,7 +19,7 @@ import {
   throwError,
   toArray,
 } from 'rxjs'
-import { type Proxy as TcpProxy, openProxy } from '../../faults/common/proxy.js'
+import { type Proxy as TcpProxy, openProxy } from '../../tools/faults/common/proxy.js'
 
 const CLUSTER = 'orders'
 const nodes: ClusterNode[] = []

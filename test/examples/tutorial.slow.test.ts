@@ -3,11 +3,11 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../harness/ports.js'
+import { freePorts } from '../../tools/harness/ports.js'
 import { absolute } from '../docs/documents.ts'
 import { fencesOf } from '../docs/fences.ts'
 import { createPackedProject } from '../docs/packed-project.ts'
-import { startNode } from '../processes.ts'
+import { startNode } from '../support/processes.ts'
 
 it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async () => {
   const fences = fencesOf(readFileSync(absolute('docs/tutorial/first-consensus.md'), 'utf8'))

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { ENTRIES, exportsOf, parse } from './declarations.ts'
 import { ROOT } from './sources.ts'
 
-const SNAPSHOT = join(ROOT, 'test', 'api.txt')
+const SNAPSHOT = join(ROOT, 'test/api/api.txt')
 
 /** Returns the declarations of what the entry points export, sorted by name. */
 async function declarations(): Promise<string> {
@@ -32,7 +32,7 @@ async function declarations(): Promise<string> {
 }
 
 describe('the public types', () => {
-  it('are those of test/api.txt', async () => {
+  it('are those of test/api/api.txt', async () => {
     const current = `${await declarations()}\n`
     if (process.env['UPDATE_API'] === '1') writeFileSync(SNAPSHOT, current)
     expect(current, 'review the change, then UPDATE_API=1 npx vitest run test/guards/api').toBe(

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { ENTRIES } from './declarations.ts'
 import { ROOT, filesBelow, read } from './sources.ts'
-import { tempFolder } from '../../harness/temp-folder.js'
-import '../refuse-warnings.ts'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
+import '../support/refuse-warnings.ts'
 
 const node = (...args: string[]) =>
   JSON.parse(execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }))
@@ -23,7 +23,7 @@ describe('the bundle', () => {
 
   it('is not built without the development dependencies, and the build says how to get them', () => {
     const alone = join(tempFolder(), 'run.mjs')
-    copyFileSync(join(ROOT, 'build/run.js'), alone)
+    copyFileSync(join(ROOT, 'tools/build/run.js'), alone)
     const { status, stderr } = spawnSync(process.execPath, [alone], { encoding: 'utf8' })
     expect([status, stderr]).toEqual([1, expect.stringContaining('npm ci --include=dev')])
   })
@@ -48,7 +48,7 @@ describe('the bundle', () => {
     const { shared, stack, names } = node('--input-type=module', '--eval', program)
     expect(shared).toEqual([true, true])
     expect(stack).toMatch(/at simulate \(.*dist\/.*\.js:\d+:\d{1,2}\)/)
-    const declared = read('test/api.txt')
+    const declared = read('test/api/api.txt')
       .split(/^\/\/ dist.*/m)
       .slice(1)
     for (const [index, file] of files.entries()) {
@@ -94,8 +94,8 @@ describe('the bundle', () => {
     expect(loaded.filter((path) => path.endsWith('.node'))).toHaveLength(1)
   })
 
-  it('has each file that a tool imports by path: see FOR_TOOLS in build/bundle.js', () => {
-    const tools = ['bench', 'checks', 'faults', 'harness'].flatMap((one) => filesBelow(one, '.js'))
+  it('has each file that a tool imports by path: see FOR_TOOLS in tools/build/bundle.js', () => {
+    const tools = filesBelow('tools', '.js')
     const named = tools.flatMap(({ text }) => text.match(/(?<=\.\.\/)dist\/[\w/-]+\.js/g) ?? [])
     expect(named).toContain('dist/base/seeded-random.js')
     expect(named.filter((path) => !existsSync(join(ROOT, path)))).toEqual([])

@@ -3,10 +3,10 @@ import { execFile } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { ROOT, read } from './sources.ts'
 
-const OLDEST = join(ROOT, 'checks/oldest-typescript/node_modules/typescript/bin/tsc')
+const OLDEST = join(ROOT, 'tools/checks/oldest-typescript/node_modules/typescript/bin/tsc')
 const { exports } = JSON.parse(read('package.json')) as { exports: Record<string, unknown> }
 const ENTRY_POINTS = Object.keys(exports)
   .filter((path) => !path.endsWith('.json'))
@@ -35,7 +35,7 @@ async function errorsOf(tsc: string) {
   writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.mts'] }))
   // The mistake shows that types were checked: a compiler stops early after a syntax error.
   const lines = ENTRY_POINTS.map((name, at) => `export * as entry${at} from '${name}'`)
-  const callbacks = [read('test/types/literals.ts'), WRONG_RESULT]
+  const callbacks = [read('test/api/types/literals.ts'), WRONG_RESULT]
   writeFileSync(join(cwd, 'main.mts'), ["export const wrong: number = ''", ...lines, ...callbacks].join('\n'))
   const output = await new Promise<string>((resolve) => {
     const options = { cwd, maxBuffer: 2 ** 26 }
@@ -48,7 +48,7 @@ it.for([
   ['TypeScript 5.2', OLDEST],
   ["this project's TypeScript", join(ROOT, 'node_modules/typescript/bin/tsc')],
 ] as const)('%s compiles every entry point, and callbacks with literals', { timeout: 300_000 }, async ([, tsc], { skip }) => {
-  if (!existsSync(tsc) && !process.env['CI']) skip('run npm ci --prefix checks/oldest-typescript')
+  if (!existsSync(tsc) && !process.env['CI']) skip('run npm ci --prefix tools/checks/oldest-typescript')
   expect(await errorsOf(tsc)).toEqual([
     expect.stringMatching(/^main\.mts\(1,.*TS2322/),
     expect.stringContaining("Property 'total' is missing"),

@@ -13,7 +13,7 @@ const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
   Record<string, string>
 >
 const NOTES = filesBelow('src', 'README.md')
-const TOOLS = ['bench/README.md', 'faults/README.md'].map((path) => ({ path, text: read(path) }))
+const TOOLS = ['tools/bench/README.md', 'tools/faults/README.md'].map((path) => ({ path, text: read(path) }))
 const DOCUMENTS = [...documents(), ...NOTES, ...TOOLS]
 const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/appendix\/decisions\/\d/.test(path))
 
@@ -42,8 +42,8 @@ describe.each(DOCUMENTS)('$path', (document) => {
     const missing = named.filter(([, script = '', argument]) => {
       if (scripts?.[script] === undefined) return true
       if (argument === undefined) return false
-      if (script === 'bench') return !read('bench/run.js').includes(`/${argument}'`)
-      return script === 'faults' && !existsSync(join(ROOT, script, argument))
+      if (script === 'bench') return !read('tools/bench/run.js').includes(`/${argument}'`)
+      return script === 'faults' && !existsSync(join(ROOT, 'tools/faults', argument))
     })
     expect(missing.map(([command]) => command)).toEqual([])
   })
@@ -140,12 +140,12 @@ describe('docs/reference/events.md', () => {
   })
 })
 
-describe('faults/README.md', () => {
+describe('tools/faults/README.md', () => {
   it('lists every scenario', () => {
-    const [, names = ''] = /const NAMES = \[([\s\S]*?)\n\]/.exec(read('faults/run.js')) ?? []
+    const [, names = ''] = /const NAMES = \[([\s\S]*?)\n\]/.exec(read('tools/faults/run.js')) ?? []
     const scenarios = [...names.matchAll(/'([a-z-]+)'/g)].map(([, name]) => name)
     const table = [
-      ...sectionOf('faults/README.md', 'Scenarios').matchAll(/^\| `([a-z-]+)/gm),
+      ...sectionOf('tools/faults/README.md', 'Scenarios').matchAll(/^\| `([a-z-]+)/gm),
     ]
     expect(table.map(([, name]) => name).toSorted()).toEqual(scenarios.toSorted())
   })

@@ -7,26 +7,26 @@ import { ROOT } from './sources.ts'
 
 /** The gate's rolling upgrade adds requests, presence, retained topics and maps. */
 const ON_REAL_PROCESSES = {
-  envelopes: 'cli/demo',
-  ZeroMQ: 'node/transports/zmq/zmq-process',
-  TLS: 'docs/tls',
-  NATS: 'discovery/joining/bus/nats',
-  keys: 'faults/rotation',
-  discovery: 'deploy/store-recipe',
-  services: 'services/flow/streams/busy',
-  topics: 'services/flow/topics/offline-queues',
-  'Raft, the store and locks': 'raft/store/tutorial',
-  backups: 'raft/backup/how-to',
-  'durable files': 'common/files/killed-process',
-  recordings: 'dashboard/browser',
-  explore: 'testing/explore/search/stuck-worker',
-  NestJS: 'nestjs/processes',
-  'Socket.IO': 'socket-io/processes',
-  browsers: 'examples/browsers',
-  metrics: 'cli/metrics-server',
-  OpenTelemetry: 'otel/processes',
-  'the dashboard': 'dashboard/browser',
-  'the wire protocol': 'examples/python',
+  envelopes: 'test/cli/demo',
+  ZeroMQ: 'test/node/transports/zmq/zmq-process',
+  TLS: 'test/docs/tls',
+  NATS: 'test/discovery/joining/bus/nats',
+  keys: 'tools/faults/test/rotation',
+  discovery: 'test/examples/deploy/store-recipe',
+  services: 'test/services/flow/streams/busy',
+  topics: 'test/services/flow/topics/offline-queues',
+  'Raft, the store and locks': 'test/raft/store/tutorial',
+  backups: 'test/raft/backup/how-to',
+  'durable files': 'test/common/files/killed-process',
+  recordings: 'test/dashboard/browser',
+  explore: 'test/testing/explore/search/stuck-worker',
+  NestJS: 'test/nestjs/processes',
+  'Socket.IO': 'test/socket-io/processes',
+  browsers: 'test/examples/browsers',
+  metrics: 'test/cli/metrics-server',
+  OpenTelemetry: 'test/otel/processes',
+  'the dashboard': 'test/dashboard/browser',
+  'the wire protocol': 'test/examples/python',
 }
 
 it('each file that the gate leaves out exists', () => {
@@ -34,7 +34,7 @@ it('each file that the gate leaves out exists', () => {
 })
 
 it.each(Object.entries(ON_REAL_PROCESSES))('the gate tests %s on real processes', (_, name) => {
-  const path = `test/${name}.slow.test.ts`
+  const path = `${name}.slow.test.ts`
   expect(existsSync(join(ROOT, path)), path).toBe(true)
   expect(FULL_ONLY).not.toContain(path)
 })

@@ -222,7 +222,9 @@ it('accepts any Nest, NATS client or Socket.IO, since npm refuses a conflict eve
   expect(ranges).toEqual(['*', '*', '*', '*', '*', '*'])
 })
 
-it('test/nestjs imports the package by its name, because check:package runs it on each major of Nest', () => {
-  const importing = filesIn('test/nestjs').filter((path) => /from '\.\.\/(?!\.\.\/harness\/|(refuse-)?warnings)/.test(read(path)))
+it('test/nestjs, except for internals, imports the package by its name, because check:package runs it on each major of Nest', () => {
+  const importing = filesIn('test/nestjs')
+    .filter((path) => !path.startsWith('test/nestjs/internals/'))
+    .filter((path) => /from '\.\.\/(?!\.\.\/tools\/harness\/|support\/(refuse-)?warnings)/.test(read(path)))
   expect(importing).toEqual([])
 })

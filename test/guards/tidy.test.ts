@@ -96,7 +96,7 @@ function problemsIn({ path, text }: TextFile): string[] {
 }
 
 const sources = filesBelow('src', '.ts')
-const tests = [...filesBelow('test', '.ts'), ...filesBelow('examples', '.ts')]
+const tests = ['test', 'tools', 'examples'].flatMap((folder) => filesBelow(folder, '.ts'))
 
 describe('the sources', () => {
   it('have no problem', () => {

@@ -1,4 +1,4 @@
-/** The checks of public types in `test/types` are part of this compilation. */
+/** The checks of public types in `test/api/types` are part of this compilation. */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'

@@ -12,7 +12,7 @@ import type { Store } from 'rx-cluster/raft'
 import { firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
 import { QUIET, loggedByNodes, moduleOf, startService } from './applications.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 async function serve(cluster: DynamicModule, answer: string) {
   class Orders {

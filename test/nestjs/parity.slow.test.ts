@@ -26,10 +26,10 @@ import type { ClusterNode } from 'rx-cluster'
 import { CLUSTER_NODE, ClusterClient, ClusterModule, ClusterServer } from 'rx-cluster/nestjs'
 import { EMPTY, concat, interval, map, of, take, throwError } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { freePort } from '../../harness/ports.js'
+import { freePort } from '../../tools/harness/ports.js'
 import { outcomeOf, start, startService } from './applications.ts'
 import { STATES, recipeCluster } from './recipe.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 class Order {
   id = 7

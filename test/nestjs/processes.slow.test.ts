@@ -12,7 +12,7 @@ import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { firstValueFrom, tap } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
-import { freePorts } from '../../harness/ports.js'
+import { freePorts } from '../../tools/harness/ports.js'
 import { QUIET, outcomeOf } from './applications.ts'
 
 Logger.overrideLogger(QUIET.logger)

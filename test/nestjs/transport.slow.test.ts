@@ -31,8 +31,8 @@ import {
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { IS_NEST_10, QUIET, logged, outcomeOf, repliesShareScope } from './applications.ts'
 import { STATES, recipeCluster } from './recipe.ts'
-import { allowWarnings } from '../warnings.ts'
-import '../refuse-warnings.ts'
+import { allowWarnings } from '../support/warnings.ts'
+import '../support/refuse-warnings.ts'
 
 type Handlers = Record<string, (data: never, context: ClusterContext) => unknown>
 let nodes: ClusterNode[]

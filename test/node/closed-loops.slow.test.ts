@@ -9,7 +9,7 @@ import { type Replica, type ReplicatedStore, updateOnce } from '../../src/raft.t
 import { LateSubscriptions } from '../../src/common/runtime/late-subscriptions.ts'
 import { VirtualClock } from '../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../src/testing/simulation/time/virtual-scheduler.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 type Sources<Of> = Record<string, (of: Of) => rx.Observable<unknown>>
 const hello = { pid: 2, msg: 'hi' }

@@ -8,7 +8,7 @@ import { systemEnvironment } from '../../src/common/runtime/system.ts'
 import type { Settings } from './world.ts'
 import type { Transport } from '../../src/common/ports/transport.ts'
 import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { zmqTransport } from '../../src/node/transports/zmq/zmq-transport.ts'
 
 interface Setup {

@@ -6,7 +6,7 @@ import { createNode } from '../../src/node/create-node.ts'
 import { heartbeat } from '../../src/operators/heartbeat.ts'
 import { request } from '../../src/services/requests/request.ts'
 import { replyWith } from '../../src/services/requests/reply-with.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 /** `nextTick` cannot be faked in a child process, which tests run in. */
 const FAKED = [

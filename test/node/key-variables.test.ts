@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
 import { systemEnvironment } from '../../src/common/runtime/system.ts'
 import { createNode } from '../../src/node/create-node.ts'

@@ -11,7 +11,7 @@ import { PROTOCOL_VERSION } from '../../src/node/protocol/wire/frames.ts'
 import { formatKey } from '../../src/common/keys/key-text.ts'
 import { generateKeyPair } from '../../src/common/keys/x25519.ts'
 import { PLAIN_HELLO } from './protocol/plain.ts'
-import { openProxy } from '../../faults/common/proxy.js'
+import { openProxy } from '../../tools/faults/common/proxy.js'
 import { collect } from './collect.ts'
 import { until } from './real.ts'
 

@@ -14,8 +14,8 @@ import { join } from 'node:path'
 import { nodeConfig } from '../../src/node/config/node-config.ts'
 import { openConfigured } from '../../src/node/open-configured.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { tempFolder } from '../../harness/temp-folder.js'
-import { IS_WINDOWS } from '../windows.ts'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
+import { IS_WINDOWS } from '../support/windows.ts'
 
 const pairs = Array.from({ length: 5 }, generateKeyPair)
 const pairAt = (index: number): KeyPair => pairs[index] ?? generateKeyPair()

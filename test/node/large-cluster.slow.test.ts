@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest'
 import { firstValueFrom, take, toArray } from 'rxjs'
 import { Real } from './real.ts'
 import { BROADCAST } from '../../src/common/model/pid.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 let real: Real
 afterEach(() => real?.close())

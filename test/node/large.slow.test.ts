@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from 'vitest'
 import fc from 'fast-check'
 import { World, endpointOf } from './world.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 let world: World
 afterEach(() => world?.end())

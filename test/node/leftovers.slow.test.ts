@@ -1,7 +1,7 @@
 /** What is closed leaves nothing behind in a node that lives on. `leftovers.js` has the table. */
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { Program } from '../../harness/program.js'
+import { Program } from '../../tools/harness/program.js'
 
 it('no handle or subscription leaves an object or an entry behind', { timeout: 1_800_000 }, async () => {
   // Counting walks the heap, which in a process of Vitest takes five times as long.

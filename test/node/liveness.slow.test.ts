@@ -1,9 +1,9 @@
 /** The table of liveness in docs/reference/node.md, on real sockets. `lost-hosts` has the exact times. */
 import { firstValueFrom, interval, takeUntil } from 'rxjs'
 import { expect, it } from 'vitest'
-import { freePorts } from '../../harness/ports.js'
+import { freePorts } from '../../tools/harness/ports.js'
 import { eventually, open, server, withNats } from './transports/nats/servers.ts'
-import { startNode } from '../processes.ts'
+import { startNode } from '../support/processes.ts'
 import { testAuthority } from './transports/certificates.ts'
 
 const { tls } = await testAuthority([1, 2, 3])

@@ -7,7 +7,7 @@ import { openNode } from '../../src/node/open-node.ts'
 import type { ConnectionHandler, Transport } from '../../src/common/ports/transport.ts'
 import { collect } from './collect.ts'
 import { type Settings, World, endpointOf } from './world.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 const ELSEWHERE = 'tcp://127.0.0.1:6002'
 let world: World

@@ -5,7 +5,7 @@ import { type Observable, interval, of, takeUntil } from 'rxjs'
 import * as rx from '../../src/index.ts'
 import { type World, simulate } from '../../src/testing.ts'
 import { parseRecording, renderRecording } from '../../src/node/recording/recording-text.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 const Chat = rx.defineTopic({ name: 'chat', value: t.number })
 const Online = rx.definePresence({ name: 'online', value: t.string })

@@ -1,6 +1,6 @@
 /** Nodes in processes of their own: subscribers that throw, and too few descriptors. */
 import { execFile } from 'node:child_process'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeEach, describe, expect, it } from 'vitest'

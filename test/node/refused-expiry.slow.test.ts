@@ -5,7 +5,7 @@ import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
 import { formatKey } from '../../src/common/keys/key-text.ts'
 import { generateKeyPair } from '../../src/common/keys/x25519.ts'
 // @ts-ignore The harness is JavaScript without declarations.
-import { freePortRange } from '../../harness/port-range.js'
+import { freePortRange } from '../../tools/harness/port-range.js'
 
 interface Side {
   readonly pids?: number[]

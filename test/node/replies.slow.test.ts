@@ -5,12 +5,12 @@ import { afterEach, describe, expect, it } from 'vitest'
 import type { DeadLetter } from '../../src/common/model/dead-letter.ts'
 import type { Envelope } from '../../src/common/model/envelope.ts'
 import { Real } from './real.ts'
-import { startNode } from '../processes.ts'
+import { startNode } from '../support/processes.ts'
 import { reply } from '../../src/common/model/reply.ts'
 import { replyWith } from '../../src/services/requests/reply-with.ts'
 import { request } from '../../src/services/requests/request.ts'
 import { simulate } from '../../src/testing.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 const PROGRAM = fileURLToPath(new URL('programs/asking.js', import.meta.url))
 

@@ -7,11 +7,11 @@ import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { NodeEvent } from '../../src/common/model/node-event.ts'
 import { Dealer } from 'zeromq'
 import { createConnection } from 'node:net'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { join } from 'node:path'
 import { fromPeer } from '../../src/operators/from-peer.ts'
 import { createNode } from '../../src/node/create-node.ts'
-import { IS_WINDOWS } from '../windows.ts'
+import { IS_WINDOWS } from '../support/windows.ts'
 
 let real: Real
 afterEach(() => real?.close())

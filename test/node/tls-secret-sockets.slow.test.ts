@@ -15,9 +15,9 @@ import { preSharedKeys } from '../../src/common/keys/pre-shared-keys.ts'
 import type { Transport } from '../../src/common/ports/transport.ts'
 import { tlsSecretTransport } from '../../src/node/transports/tls/tls-transport.ts'
 // @ts-ignore The harness is JavaScript without declarations.
-import { freePortRange } from '../../harness/port-range.js'
+import { freePortRange } from '../../tools/harness/port-range.js'
 import { directory } from '../cli/command.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 const PATIENT = { timeout: 30_000, interval: 10 }
 const clusterSecret = generateClusterSecret()

@@ -14,7 +14,7 @@ import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
 import { tlsTransport } from '../../src/node/transports/tls/tls-transport.ts'
 import { testAuthority } from './transports/certificates.ts'
 // @ts-ignore The harness is JavaScript without declarations.
-import { freePort } from '../../harness/ports.js'
+import { freePort } from '../../tools/harness/ports.js'
 
 const [ca, nextCa] = await Promise.all([testAuthority([1, 2, 3]), testAuthority([1, 2])])
 const { tls } = ca

@@ -1,7 +1,7 @@
 /** A busy event loop delays the results of a quick disk. */
 import { firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { createNode, health, metricsText } from '../../src/index.ts'
 import { fileStorage, openStore } from '../../src/raft.ts'
 

@@ -10,7 +10,7 @@ import { askLocks } from '../../src/raft/replication/admin/admin-requests.ts'
 import { type World, simStorage, simulate } from '../../src/testing.ts'
 import { see } from '../services/flow/cluster.ts'
 import { withGroup } from '../raft/store/simulated-group.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 type Total = { total: number; extra?: unknown }
 const add = (state: Total, by: number) => (state.total += by)

@@ -4,7 +4,7 @@ import { merge, takeUntil } from 'rxjs'
 import { health, logTo, metricsText } from '../../src/index.ts'
 import { askLocks } from '../../src/raft/replication/admin/admin-requests.ts'
 import { type SimulatedGroup, withGroup } from '../raft/store/simulated-group.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 function metric({ world }: SimulatedGroup, pid: number, name: string, label = '') {
   const line = new RegExp(`^rx_cluster_${name}{.*group="s".*${label}} (.+)$`, 'm')

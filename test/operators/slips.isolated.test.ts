@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { BROADCAST, broadcast, byType, majority, quorum, request, typed } from '../../src/index.ts'
 import { simulate, testNodes } from '../../src/testing.ts'
-import { collectWarnings } from '../habits/kit.ts'
+import { collectWarnings } from '../api/kit.ts'
 
 it('majority and quorum warn once of values without a numeric pid', async () => {
   const warnings = collectWarnings()

@@ -1,7 +1,7 @@
 /** One trace across three processes: a client, a server, and a node that the server asks. */
 import { SpanKind } from '@opentelemetry/api'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Child } from '../../harness/child.js'
+import { Child } from '../../tools/harness/child.js'
 
 interface FinishedSpan {
   readonly node: number

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
 import { matrixOf } from '../../src/dashboard/server/matrix.ts'
 import { at, deploy } from '../discovery/joining/deployment.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 import { gaugeOf, main, pathsOf, problemsOf, publishLarge } from './large-messages.ts'
 
 it('shows a path that drops large packets without a gap, and not as a slow consumer', () => {

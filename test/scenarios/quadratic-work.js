@@ -16,7 +16,7 @@ const session = new Session()
 session.connect()
 await session.post('Profiler.enable')
 await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true })
-const { costsOf } = await import('../../bench/recovery/costs.js')
+const { costsOf } = await import('../../tools/bench/recovery/costs.js')
 
 /** Returns for each function how often its busiest part has run. */
 async function countsOf(kind, count) {

@@ -10,10 +10,10 @@ import { CLUSTER_NODE, ClusterModule } from 'rx-cluster/nestjs'
 import { createAdapter } from 'rx-cluster/socket.io'
 import type { Namespace, ServerOptions } from 'socket.io'
 import { expect, it, onTestFinished } from 'vitest'
-import { tempFolder } from '../../harness/temp-folder.js'
+import { tempFolder } from '../../tools/harness/temp-folder.js'
 import { QUIET, moduleOf } from '../nestjs/applications.ts'
 import { connect, eventually } from './clients.ts'
-import '../refuse-warnings.ts'
+import '../support/refuse-warnings.ts'
 
 @WebSocketGateway({ namespace: 'chat' })
 class Chat {

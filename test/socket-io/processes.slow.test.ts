@@ -2,8 +2,8 @@
 import type { ClusterNode } from 'rx-cluster'
 import type { Server } from 'socket.io'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import { Child } from '../../harness/child.js'
-import { freePorts } from '../../harness/ports.js'
+import { Child } from '../../tools/harness/child.js'
+import { freePorts } from '../../tools/harness/ports.js'
 import { connect, eventually, next } from './clients.ts'
 
 type Scope = { io: Server; node: ClusterNode; notes: unknown[]; warnings: string[] }

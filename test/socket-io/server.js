@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { createNode, joinCluster } from 'rx-cluster'
 import { createAdapter } from 'rx-cluster/socket.io'
 import { Server } from 'socket.io'
-import { disconnect, serveCommands, settings } from '../../harness/child-commands.js'
+import { disconnect, serveCommands, settings } from '../../tools/harness/child-commands.js'
 
 const node = settings.join ? await joinCluster(settings.join) : await createNode(settings.config, settings.pid)
 const http = createServer()

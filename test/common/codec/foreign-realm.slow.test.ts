@@ -5,7 +5,7 @@ import { fromJson, toJson } from '../../../src/common/codec/json-message.ts'
 import { NotEncodableError } from '../../../src/common/ports/codec.ts'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import { encode } from './samples.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const context = createContext({})
 const foreign = (source: string): unknown => runInContext(`(${source})`, context)

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import { encode, messages } from './samples.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const codec = messagePack()
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')

@@ -7,7 +7,7 @@ import { PYTHON, SKIP_NOTE } from '../../examples/python-node.ts'
 import { encode, numbers, texts } from './samples.ts'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import { spawnSync } from 'node:child_process'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const codec = messagePack()
 const packr = new Packr({ useRecords: false, variableMapSize: true })

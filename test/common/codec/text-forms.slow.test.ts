@@ -11,7 +11,7 @@ import { parseRecording, renderRecording } from '../../../src/index.ts'
 import type { Envelope, Recording } from '../../../src/index.ts'
 import { type Scenario, explore, simulate } from '../../../src/testing.ts'
 import { encode, messages } from './samples.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 type Content = Pick<Envelope, 'msg' | 'error'>
 

@@ -6,7 +6,7 @@ import { NotDecodableError } from '../../../src/common/ports/codec.ts'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import { setFlagsFromString } from 'node:v8'
 import { encode, messages } from './samples.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const codec = messagePack()
 const decode = (hex: string): unknown => {

@@ -7,7 +7,7 @@ import { NotEncodableError } from '../../../src/common/ports/codec.ts'
 import { encode } from './samples.ts'
 import { EnvelopeEncoder } from '../../../src/node/sending/envelope-encoder.ts'
 import { DEFAULT_LIMITS } from '../../../src/common/model/limits.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const codec = messagePack()
 const roundTrip = (msg: unknown): unknown => {

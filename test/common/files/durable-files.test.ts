@@ -7,7 +7,7 @@ import { durableState } from '../../../src/common/files/durable-state.ts'
 import { LogEntries } from '../../../src/common/files/log-entries.ts'
 import type { Files } from '../../../src/common/ports/files.ts'
 import { MemoryFolder } from '../../raft/storage/memory-folder.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 const NODE = { pid: 1, closed: NEVER as Observable<never> }
 const LOG = 'protocol.log'

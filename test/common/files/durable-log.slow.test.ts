@@ -3,7 +3,7 @@ import * as rx from 'rxjs'
 import { expect, it } from 'vitest'
 import { type DurableLog, durableLog } from '../../../src/index.ts'
 import { type Protocol, simulate } from '../../../src/testing.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const contentOf = <T>(log: DurableLog<T>) => ({ first: log.firstIndex, entries: log.slice(0) })
 

@@ -1,13 +1,13 @@
 /** `durableState`, on the simulated disk and on real files. */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { type DurableState, durableState } from '../../../src/index.ts'
 import { type Protocol, simulate } from '../../../src/testing.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 describe('durableState on a simulated disk', () => {
   it.each(['power-off 1', 'crash 1'])('loses no value that it has reported, at any moment of %s', (end) => {

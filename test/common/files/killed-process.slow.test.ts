@@ -1,7 +1,7 @@
 /** `durableState` and `durableLog` in a real process that is killed while it writes. */
 import { expect, it } from 'vitest'
-import { tempFolder } from '../../../harness/temp-folder.js'
-import { startNode } from '../../processes.ts'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
+import { startNode } from '../../support/processes.ts'
 
 /** Prints what its state and its log hold: at its start, and after each confirmed write. */
 const WRITER = `

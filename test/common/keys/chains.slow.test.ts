@@ -12,7 +12,7 @@ import { credentialSourceOf } from '../../../src/node/config/tls-settings.ts'
 import { readCredentials } from '../../../src/common/keys/read-credentials.ts'
 import { authenticate } from '../../../src/node/transports/tls/handshake.ts'
 import { testAuthority } from '../../node/transports/certificates.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const { folder } = await testAuthority([])
 const path = (name: string) => join(folder, name)

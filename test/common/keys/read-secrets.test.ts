@@ -11,8 +11,8 @@ import { inspect } from 'node:util'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readSecrets } from '../../../src/common/keys/read-secrets.ts'
-import { tempFolder } from '../../../harness/temp-folder.js'
-import { IS_WINDOWS } from '../../windows.ts'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
+import { IS_WINDOWS } from '../../support/windows.ts'
 
 const KEY = formatKey(generateKeyPair().secretKey)
 const SHARED = generateClusterSecret()

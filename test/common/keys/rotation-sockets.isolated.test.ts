@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { type ClusterNode, createNode, logTo } from 'rx-cluster'
 import { generateClusterSecret } from '../../../src/common/keys/cluster-secret.ts'
 // @ts-ignore The harness is JavaScript without declarations.
-import { freePortRange } from '../../../harness/port-range.js'
+import { freePortRange } from '../../../tools/harness/port-range.js'
 
 const [OLD, NEW] = [generateClusterSecret(), generateClusterSecret()]
 

@@ -3,12 +3,12 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { type Observable, endWith, firstValueFrom as first, from, lastValueFrom, of, range, tap } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import * as rx from '../../../src/index.ts'
 import { whileLeader } from '../../../src/raft.ts'
 import { localGroup } from '../../raft/backup/local-group.ts'
-import '../../refuse-warnings.ts'
-import { allowWarnings } from '../../warnings.ts'
+import '../../support/refuse-warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 const COUNT = 80
 const any = (value: unknown): value is unknown => value !== undefined

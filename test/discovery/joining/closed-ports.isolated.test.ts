@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { expect, it, onTestFinished } from 'vitest'
 import { Dealer } from 'zeromq'
-import { freePortRange } from '../../../harness/port-range.js'
+import { freePortRange } from '../../../tools/harness/port-range.js'
 import { joinCluster } from '../../../src/index.ts'
 
 const clusterSecret = `rxcs1_${randomBytes(32).toString('base64url')}`

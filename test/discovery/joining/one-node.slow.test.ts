@@ -12,7 +12,7 @@ import { systemEnvironment } from '../../../src/common/runtime/system.ts'
 import { simulate } from '../../../src/testing.ts'
 import { deploy } from './deployment.ts'
 import { Cron } from './cron.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 2) }, (_, index) => index + 5)
 

@@ -1,7 +1,7 @@
 /** `joinCluster` with a short name, where a search domain has a wildcard. */
 import system from 'node:dns'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { NameServer } from '../../../harness/name-server.js'
+import { NameServer } from '../../../tools/harness/name-server.js'
 import { joinCluster } from '../../../src/index.ts'
 
 it('joins the name as written, whether or not that lists the node', async () => {

@@ -1,7 +1,7 @@
 /** Nodes that ask for the members over real sockets, with keys: CURVE and ZAP let them in or not. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { firstValueFrom } from 'rxjs'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
 import type { NodeOptions } from '../../../src/node/node-options.ts'
 import type { Pid } from '../../../src/common/model/pid.ts'
@@ -10,7 +10,7 @@ import { formatKey } from '../../../src/common/keys/key-text.ts'
 import { generateClusterSecret } from '../../../src/common/keys/cluster-secret.ts'
 import { generateKeyPair } from '../../../src/common/keys/x25519.ts'
 import { zmqTransport } from '../../../src/node/transports/zmq/zmq-transport.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const pairs = Array.from({ length: 5 }, generateKeyPair)
 const publicKey = (pid: Pid): string => formatKey(pairs[pid]!.publicKey)

@@ -1,6 +1,6 @@
 /** A store beside an application on the same nodes, with sockets and files. */
 import { readdirSync, statSync } from 'node:fs'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import { join } from 'node:path'
 import { firstValueFrom as first, lastValueFrom, map, take, toArray } from 'rxjs'
 import { afterEach, describe, expect, it } from 'vitest'

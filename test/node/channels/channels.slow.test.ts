@@ -18,7 +18,7 @@ import { replayRecording, simulate } from '../../../src/testing.ts'
 import { collect } from '../collect.ts'
 import { withoutChannels } from '../without-channels.ts'
 import { World, peerOf } from '../world.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 let world = new World()
 afterEach(() => {

@@ -6,7 +6,7 @@ import type { ClusterError } from '../../../src/common/model/cluster-error.ts'
 import { join } from 'node:path'
 import { readConfig } from '../../../src/node/config/read-config.ts'
 import { pathToFileURL } from 'node:url'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 
 const folder = tempFolder()
 

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { World, endpointOf } from '../world.ts'
 import { replyWith } from '../../../src/services/requests/reply-with.ts'
 import { request } from '../../../src/services/requests/request.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const actions = fc.array(
   fc.oneof(

@@ -5,7 +5,7 @@ import type { Recording } from '../../../src/node/recording/recording.ts'
 import { World, endpointOf } from '../world.ts'
 import { BROADCAST } from '../../../src/common/model/pid.ts'
 import { createNode } from '../../../src/node/create-node.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 function recordingOf(node: ClusterNode): Recording {
   const recording = node.recording()

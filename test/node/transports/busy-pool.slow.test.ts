@@ -5,8 +5,8 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { firstValueFrom, timeout } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../../harness/ports.js'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { freePorts } from '../../../tools/harness/ports.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import { createNode } from '../../../src/index.ts'
 
 const clusterSecret = `rxcs1_${randomBytes(32).toString('base64url')}`

@@ -1,5 +1,5 @@
 /** Certificates for tests, made by the openssl command. */
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import { join } from 'node:path'
 import {
   certificateFilesIn,

@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { join } from 'node:path'
 import { symlinkSync, writeFileSync } from 'node:fs'
-import { Program } from '../../../harness/program.js'
-import { removeFolders, tempFolder } from '../../../harness/temp-folder.js'
+import { Program } from '../../../tools/harness/program.js'
+import { removeFolders, tempFolder } from '../../../tools/harness/temp-folder.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 

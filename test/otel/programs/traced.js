@@ -7,7 +7,7 @@ import {
 } from '@opentelemetry/sdk-trace-node'
 import { createNode, replyWith, request } from '../../../dist/index.js'
 import { firstValueFrom } from 'rxjs'
-import { serveCommands, settings } from '../../../harness/child-commands.js'
+import { serveCommands, settings } from '../../../tools/harness/child-commands.js'
 import { instrument } from '../../../dist/otel.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 

@@ -224,7 +224,7 @@ describe('a backup keeps the file that it replaces', () => {
   })
 
   it.each([
-    ['0.16.0 wrote it', (file: string) => copyFileSync(fixture('d0e03ef6/backup.jsonl'), file)],
+    ['0.16.0 wrote it', (file: string) => copyFileSync(fixture('0.16.0/backup.jsonl'), file)],
     ['a later release wrote it', (file: string) => writeFileSync(file, '{"version":9,"group":"store","revision":1,"keys":1,"new":1}\n')],
   ])('once, if %s', async (_, write) => {
     const { store, path } = await localGroup()

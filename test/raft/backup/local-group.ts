@@ -44,7 +44,7 @@ export const failure = (code: string, text: string) => ({
   message: expect.stringContaining(text),
 })
 
-/** A backup as 9a43740 writes it. */
+/** A backup as 0.2.0 writes it. */
 export function unversioned(keys: number, value: unknown = 1) {
   const lines = Array.from({ length: keys }, (_, at) => ({ key: `k/${at}`, value }))
   return [{ group: 'store', revision: keys, keys }, ...lines]

@@ -144,15 +144,15 @@ it('reports damage, and recovers what precedes it only on request', async () => 
   expect(await contentOf(target)).toEqual({ first: 1 })
 })
 
-it('recovers a folder of 9a43740, whose log has no known commitment', async () => {
+it('recovers a folder of 0.2.0, whose log has no known commitment', async () => {
   const { store, path } = await localGroup()
-  execFileSync('tar', ['-xzf', fixture('9a43740/replicas.tar.gz'), '-C', path()])
+  execFileSync('tar', ['-xzf', fixture('0.2.0/replicas.tar.gz'), '-C', path()])
   const { uncertain, snapshotIndex, last } = await recoverReplica(path('store-2'), {
     to: path('store'),
     members: [1],
   })
   expect(uncertain).toEqual({ first: snapshotIndex + 1, last: last.index })
   const expected = store('expected')
-  await restoreStore(expected, fixture('9a43740/backup.jsonl'))
+  await restoreStore(expected, fixture('0.2.0/backup.jsonl'))
   expect(await contentOf(store('store'))).toEqual(await contentOf(expected))
 })

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { constants, tmpdir } from 'node:os'
 import { fileError, writeAtomically } from '../../../src/raft/backup/safe-files.ts'
-import { IS_WINDOWS } from '../../windows.ts'
+import { IS_WINDOWS } from '../../support/windows.ts'
 
 it('names the temporary directory if a backup for a pipe does not fit there', async () => {
   const full = Object.assign(new Error(), { syscall: 'write', code: 'ENOSPC' })

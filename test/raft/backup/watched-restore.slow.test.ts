@@ -3,8 +3,8 @@ import { firstValueFrom as first } from 'rxjs'
 import { expect, it, vi } from 'vitest'
 import { restoreStore } from '../../../src/raft.ts'
 import { localGroup, unversioned } from './local-group.ts'
-import { allowWarnings } from '../../warnings.ts'
-import '../../refuse-warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const KEYS = 3_500
 

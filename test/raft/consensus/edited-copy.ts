@@ -10,7 +10,7 @@ import {
 } from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { join } from 'node:path'
-import { IS_WINDOWS } from '../../windows.ts'
+import { IS_WINDOWS } from '../../support/windows.ts'
 
 /** A text that stands once in a file, and what replaces it. The file is a path below `src`. */
 export type Edit = readonly [file: string, find: string, replacement: string]

@@ -7,7 +7,7 @@ import { list, simGroup } from './sim-group.ts'
 import { openReplica } from '../../../src/raft.ts'
 import { replicaReports } from '../../../src/raft/replication/admin/node-replicas.ts'
 import { withGroup } from '../store/simulated-group.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const PADDING = new Uint8Array(12_000)
 

@@ -15,7 +15,7 @@ import { type MemoryDisk, memoryStorage, newDisk } from './memory-storage.ts'
 import { type Replica, openReplica, whileLeader } from '../../../src/raft.ts'
 import { type ClusterNode, createNode } from '../../../src/index.ts'
 import type { ReplicaStatus } from '../../../src/raft/consensus/raft/status.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 interface Count {
   value: number

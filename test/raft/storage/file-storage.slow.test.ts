@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { tmpdir } from 'node:os'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 /** Opens the log, and writes entries one by one for ever; each event is a line. */
 const PREAMBLE = `

@@ -12,8 +12,8 @@ import {
 import { filter, firstValueFrom as first, takeUntil } from 'rxjs'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { allowWarnings } from '../../warnings.ts'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { allowWarnings } from '../../support/warnings.ts'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 
 const LONG = { ttlMs: 600_000 }
 const GROUP = { group: 's', members: [0] }

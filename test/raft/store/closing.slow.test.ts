@@ -2,7 +2,7 @@
 import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const LONG = { ttlMs: 60_000 }
 

@@ -6,7 +6,7 @@ import type { Store } from '../../../src/raft.ts'
 import { SimConnection } from '../../../src/testing/simulation/network/sim-connection.ts'
 import { Work, cluster } from '../../services/flow/cluster.ts'
 import { withGroup } from './simulated-group.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 function framesOf(work: () => void) {
   const spies = [

@@ -2,7 +2,7 @@
 // @module-tag simulation
 import { NEVER, defer, repeat } from 'rxjs'
 import { expect, it } from 'vitest'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 import { withGroup } from './simulated-group.ts'
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)

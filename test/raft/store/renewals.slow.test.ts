@@ -4,7 +4,7 @@ import { NEVER, defer, interval, mergeMap, repeat, take } from 'rxjs'
 import { afterEach, expect, it, vi } from 'vitest'
 import { metricsText } from '../../../src/index.ts'
 import { GroupRequests } from '../../../src/raft/store/client/remote/group-requests.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 import { CLIENT, leasesOf } from './many-leases.ts'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'
 

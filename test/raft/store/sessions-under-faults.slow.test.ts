@@ -7,7 +7,7 @@ import { map } from 'rxjs'
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 import type { StoreReplica } from '../../../src/raft/store/server/store-machine.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'
 
 const SEEDS = Array.from({ length: Number(process.env['SEEDS'] ?? 4) }, (_, at) => at + 1)

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { type Store, openStore, updateOnce } from '../../../src/raft.ts'
 import type { StoreReplica } from '../../../src/raft/store/server/store-machine.ts'
 import { simStorage } from '../../../src/testing.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'
 
 const WEEK_MS = 7 * 86_400_000

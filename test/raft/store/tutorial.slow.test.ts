@@ -4,9 +4,9 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { absolute, documentsWith } from '../../docs/documents.ts'
 import { fencesOf } from '../../docs/fences.ts'
-import { freePorts } from '../../../harness/ports.js'
+import { freePorts } from '../../../tools/harness/ports.js'
 import { join } from 'node:path'
-import { startNode } from '../../processes.ts'
+import { startNode } from '../../support/processes.ts'
 import { createPackedProject } from '../../docs/packed-project.ts'
 
 let project: string

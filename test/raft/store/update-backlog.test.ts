@@ -1,7 +1,7 @@
 /** An `update` that waits behind many others of its key says so. */
 import { mergeMap, range, timeout } from 'rxjs'
 import { expect, it } from 'vitest'
-import { collectWarnings } from '../../habits/kit.ts'
+import { collectWarnings } from '../../api/kit.ts'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'
 
 const addOne = (count: unknown = 0) => Number(count) + 1

@@ -20,7 +20,7 @@ import { z } from 'zod'
 import { type Store, connectStore, openStore, updateOnce } from '../../../src/raft.ts'
 import { StoreClient } from '../../../src/raft/store/client/store-client.ts'
 import { simStorage, simulateAsync } from '../../../src/testing.ts'
-import { collectWarnings } from '../../habits/kit.ts'
+import { collectWarnings } from '../../api/kit.ts'
 import { upTo } from '../../services/flow/cluster.ts'
 import { type GroupOptions, type Seen, type SimulatedGroup, withGroup } from './simulated-group.ts'
 

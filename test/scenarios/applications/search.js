@@ -1,7 +1,7 @@
 /** `npm run applications`: searches random applications for a broken promise. */
 import { readFileSync } from 'node:fs'
 import { Logger } from '@nestjs/common'
-import { readOptions } from '../../../harness/options.js'
+import { readOptions } from '../../../tools/harness/options.js'
 import { closeImports, importFor } from './import-for.js'
 import { CHECKS } from './judges.js'
 import { DRAWS } from './plan.js'

@@ -1,6 +1,6 @@
 /**
  * Simulates a plan, and returns its observations for `check:behaviour`. The scenarios report each
- * one by calling `observe(kind, source, value, timesMs)`. `checks/behaviour/compare.js` describes
+ * one by calling `observe(kind, source, value, timesMs)`. `tools/checks/behaviour/compare.js` describes
  * these fields.
  */
 import { runPlan } from '../applications/run-plan.js'

@@ -6,7 +6,7 @@ import * as rx from '../../../src/index.ts'
 import { AnyNews, AnyOnline, AnyWork, Anything, cluster, publishAny } from './cluster.ts'
 import { withBus } from './simulated-bus.ts'
 import { warningsOf } from './warnings-of.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 const CUT = 'hi 🎉'.slice(0, 4)
 class Greeting {

@@ -13,7 +13,7 @@ import {
 import { zmqOnDemand } from '../../../src/node/transports/net/on-demand.ts'
 import { SendWindow } from '../../../src/services/flow/association/send-window.ts'
 import { TurnClock } from '../../../src/services/flow/association/turn-clock.ts'
-import { Thread, openHosts, runThreads } from '../../busy-hosts.ts'
+import { Thread, openHosts, runThreads } from '../../support/busy-hosts.ts'
 import { Anything, Work, upTo } from './cluster.ts'
 
 const CHUNK = new Uint8Array(20_000)

@@ -3,8 +3,8 @@ import { map, mergeMap, range, take } from 'rxjs'
 import { expect, it } from 'vitest'
 import { createNode, handle, listen, observe, oneOf, publish, request, serve } from '../../../src/index.ts'
 import { AnyNews, Anything, Work, cluster, upTo } from './cluster.ts'
-import { allowWarnings } from '../../warnings.ts'
-import '../../refuse-warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 it.each([1_000, 65_536, 1_000_000])(
   'answers a call within a second beside four downloads of %i bytes per value at 500 kB/s',

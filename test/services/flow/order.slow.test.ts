@@ -7,7 +7,7 @@ import type { World } from '../../../src/testing.ts'
 import { AnyOnline, type On } from './cluster.ts'
 import { cluster, upTo } from './cluster.ts'
 import { CALLS, Progress, provider, say } from './ordered-calls.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 describe.each(CALLS)('%s', (_, call) => {
   const warm = (on: On) => on(1, (node) => merge(call(node, -1), say(node, -1)), 1_000)

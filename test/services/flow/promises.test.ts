@@ -17,7 +17,7 @@ import {
   serve,
 } from '../../../src/index.ts'
 import { Numbers, Work, upTo } from './cluster.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 let one: ClusterNode
 let two: ClusterNode

@@ -3,7 +3,7 @@ import { of } from 'rxjs'
 import { expect, it } from 'vitest'
 import { listen, presence, track } from '../../../src/index.ts'
 import { News, Online, cluster, upTo } from './cluster.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 it('refuses the listener and the entry after the 10,000th, and shows the others', () =>
   cluster((on, world) => {

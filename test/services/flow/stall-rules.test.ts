@@ -3,7 +3,7 @@ import { interval, map, take } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import type { World } from '../../../src/testing.ts'
-import { collectWarnings } from '../../habits/kit.ts'
+import { collectWarnings } from '../../api/kit.ts'
 import { News, cluster, upTo } from './cluster.ts'
 
 /** Long enough to count as a stall, and too short for a loss. */

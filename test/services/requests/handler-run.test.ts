@@ -4,7 +4,7 @@ import { EMPTY, NEVER, type Observable, concat, delay, interval, mergeMap, repea
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import { simulate, simulateAsync } from '../../../src/testing.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 import { AnyWork, type On, Work, cluster } from '../flow/cluster.ts'
 import { warningsOf } from '../flow/warnings-of.ts'
 

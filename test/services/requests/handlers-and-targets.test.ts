@@ -11,7 +11,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import { simulateAsync } from '../../../src/testing.ts'
 import { AnyWork, Work, cluster, see, upTo } from '../flow/cluster.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 interface Row {
   readonly text: string

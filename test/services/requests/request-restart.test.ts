@@ -1,7 +1,7 @@
 /** Requests to a peer that restarts: who is asked again, how often, and what the error is. */
 import { ignoreElements, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
 import type { LimitOptions } from '../../../src/common/model/limits.ts'
 import type { Peer } from '../../../src/common/model/peer.ts'

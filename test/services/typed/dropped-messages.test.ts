@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { type ClusterNode, type Envelope, type Mailbox, typed, withSelf } from '../../../src/index.ts'
 import { testNodes } from '../../../src/testing.ts'
 import { envelopeFrom } from '../../operators/operator-harness.ts'
-import { takeUnexpectedWarnings } from '../../warnings.ts'
+import { takeUnexpectedWarnings } from '../../support/warnings.ts'
 
 const Share = t.type({ share: t.Int })
 const Name = t.type({ name: t.string })

@@ -17,7 +17,7 @@ import { request } from '../../../src/services/requests/request.ts'
 import { replyWith } from '../../../src/services/requests/reply-with.ts'
 import { simulate } from '../../../src/testing.ts'
 import { typed } from '../../../src/services/typed/typed.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 const Length = defineRequest({ name: 'length', request: t.string, reply: t.number })
 const vote = { type: 'vote' as const, terms: [{ term: 1 }] }

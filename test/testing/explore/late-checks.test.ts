@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { broadcast, sendTo } from '../../../src/index.ts'
 import { type Scenario, type World, explore, replay } from '../../../src/testing.ts'
 import { answersEveryCall, recordCalls, simulate, simulateAsync } from '../../../src/testing.ts'
-import { takeUnexpectedWarnings as takeWarnings } from '../../warnings.ts'
+import { takeUnexpectedWarnings as takeWarnings } from '../../support/warnings.ts'
 
 const UNTIL_MS = 500
 /** Its last envelopes are under way as the run ends, so the nodes take a while to close. */

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { systemEnvironment } from '../../../src/common/runtime/system.ts'
 import { type Scenario, explore, parsePlan, renderPlan, replay } from '../../../src/testing.ts'
 import { checkPlan } from '../../../src/testing/explore/search/check-scenario.ts'
-import { takeUnexpectedWarnings } from '../../warnings.ts'
+import { takeUnexpectedWarnings } from '../../support/warnings.ts'
 import { planOf } from './events.ts'
 
 const FORGED = 'a\u001b[2J\nforged'

@@ -7,7 +7,7 @@ import { defineRequest, defineStream, handle, observe, request, serve } from '..
 import { type ExploreOptions, type Scenario, type TraceEvent, SimulationError, explore, fake, parsePlan, renderPlan } from '../../../src/testing.ts'
 import { replay, replayAsync, simulate, simulateAsync } from '../../../src/testing.ts'
 import { RunSuspicions, findingsIn, joinSuspicions } from '../../../src/testing/simulation/run-stats/hints.ts'
-import { takeUnexpectedWarnings as takeWarnings } from '../../warnings.ts'
+import { takeUnexpectedWarnings as takeWarnings } from '../../support/warnings.ts'
 
 type Trace = rx.Observable<TraceEvent>
 const [Pay, Refund] = ['pay', 'refund'].map((name) => defineRequest({ name, request: z.unknown(), reply: z.string() }))

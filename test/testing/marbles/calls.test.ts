@@ -1,7 +1,7 @@
 /** The boxes of the pictures show calls of the public API: tsc accepts them. */
 import { afterAll, expect, it } from 'vitest'
 import { checkTypes, removeBlocks, writeBlocks } from '../../docs/code-blocks.ts'
-import { GROUPS } from '../../docs/operators-page.ts'
+import { OPERATORS } from '../../docs/operator-sources.ts'
 import { callTextOf, remarksOf } from './calls.ts'
 import { picturedTests } from './pictures.ts'
 
@@ -10,7 +10,7 @@ const PATH = 'calls of pictures'
 const PRELUDE = [
   "import * as t from 'io-ts'",
   "import { type Observable, Subject, takeUntil } from 'rxjs'",
-  `import { defineRequest, ${Object.values(GROUPS).flat().join(', ')} } from 'rx-cluster'`,
+  `import { defineRequest, ${OPERATORS.join(', ')} } from 'rx-cluster'`,
   "import type { ClusterNode, OutgoingEnvelope, Peers } from 'rx-cluster'",
   "import { dns, steady, union } from 'rx-cluster/discovery'",
   'declare const node: ClusterNode',

@@ -20,23 +20,19 @@ const SCHEMAS: Readonly<Record<string, string>> = {
 
 type Write = (call: MarbleCall, test: MarbleTest) => string
 
+/** The commands whose call has other arguments than their marble tests show. */
 const WRITERS: Readonly<Record<string, Write>> = {
   boundedMergeMap({ args, options }, test) {
     const [bufSize, overflow] = args
     const shown = pairs({ bufSize, ...members(options), ...overflowOf(overflow) })
     return `boundedMergeMap(work, ${objectText([...shown, ...sinksOf(test, 'dropped')])})`
   },
-  broadcast: () => 'broadcast()',
   cluster: clusterText,
   withSelf: () => 'withSelf(node)',
   decodeMessage: ({ args }, test) =>
     `decodeMessage(${SCHEMAS[args[0] ?? ''] ?? args[0]}${secondOf(sinksOf(test, 'rejected'))})`,
-  dedupe: ({ args }) => `dedupe(${args.join(', ')})`,
-  detectFailures: ({ options }) => `detectFailures(${objectText(pairs(members(options)))})`,
   dns: ({ options }) =>
     `dns('orders', ${objectText(["srv: '_cluster._tcp'", ...pairs(members(options))])})`,
-  fromPeer: ({ args }) => `fromPeer(${args.join(', ')})`,
-  byType: ({ args }) => `byType(${args.map((type) => `'${type}'`).join(', ')})`,
   groupByPeer: () => 'groupByPeer(peers)',
   handle: (call, test) =>
     `handle(node, Length, ${workOr('({ msg }) => msg.length', call)}` +
@@ -69,21 +65,20 @@ const WRITERS: Readonly<Record<string, Write>> = {
     }
     return `retryBackoff(${objectText(pairs(shown))})`
   },
-  steady: ({ options }) => `steady(${objectText(pairs(members(options)))})`,
   sendTo: () => 'sendTo(outbox)',
-  toPeer: ({ args }) => `toPeer(${args.join(', ')})`,
   union: () => 'union(one, two)',
 }
 
-/**
- * Returns the text of the box.
- *
- * @throws Error if the command of the marble test has no text here
- */
+/** Returns the text of the box. */
 export function callTextOf(test: MarbleTest): string {
-  const write = WRITERS[test.call.name]
-  if (write === undefined) throw new Error(`${test.call.name} has no text in test/testing/marbles/calls.ts`)
+  const write = WRITERS[test.call.name] ?? plainText
   return write(test.call, test)
+}
+
+/** `name(argument, { option: value })`. */
+function plainText({ name, args, options }: MarbleCall): string {
+  const settings = Object.entries(members(options)).map(([key, value]) => `${key}: ${literal(value)}`)
+  return `${name}(${[...args.map(literal), objectText(settings)].filter(Boolean).join(', ')})`
 }
 
 /** Returns what a reader must know besides the call: how `work` behaves, and who the peers are. */
@@ -150,5 +145,5 @@ function secondOf(texts: readonly string[]): string {
 }
 
 function literal(value: string): string {
-  return /^(\d+|true|false)$/.test(value) ? value : `'${value}'`
+  return /^(-?[\d.]+|true|false)$/.test(value) ? value : `'${value}'`
 }

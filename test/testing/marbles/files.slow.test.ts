@@ -1,10 +1,10 @@
 /** The files of `marbles/` are aligned as `npm run marbles -- --rewrite` writes them. */
 import { readFileSync, readdirSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 import { COMMANDS } from './commands/registry.ts'
 import { rewriteMarbleTests } from '../../../src/testing/marbles/run-marble-tests.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const FOLDER = new URL('../../../marbles/', import.meta.url)
 const NAMES = readdirSync(FOLDER, { recursive: true, encoding: 'utf8' })

@@ -1,7 +1,7 @@
 /** Runs every marble test of `marbles/`, or rewrites them: `npm run marbles -- --rewrite`. */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 import { COMMANDS } from './commands/registry.ts'
 import { parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
 import { compareMarbleTest, rewriteMarbleTests } from '../../../src/testing/marbles/run-marble-tests.ts'

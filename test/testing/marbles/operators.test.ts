@@ -13,7 +13,7 @@ const names = (folder: string, ending: string): readonly string[] =>
     .map((name) => name.slice(0, -ending.length))
     .toSorted()
 
-const OPERATORS = OPERATOR_SOURCES.map(({ name }) => name)
+const OPERATORS = OPERATOR_SOURCES.map(({ name }) => name).toSorted()
 
 it('every operator has a marble file, and every marble file an operator', () => {
   expect(OPERATORS.length).toBeGreaterThan(0)

@@ -1,7 +1,7 @@
 /** The runner of marble tests: its output, rewriting, and its error messages. */
 import { readFileSync, readdirSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 import { COMMANDS } from './commands/registry.ts'
 import { EMPTY } from 'rxjs'
 import type { MarbleCommand } from '../../../src/testing/marbles/command.ts'

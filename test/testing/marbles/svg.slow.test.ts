@@ -14,7 +14,7 @@ import { COLORS } from '../../../src/testing/marbles/svg/theme.ts'
 import { MARBLE_RADIUS } from '../../../src/testing/marbles/svg/lane.ts'
 import { marbleTest } from './arbitraries.ts'
 import { marbleFiles } from './pictures.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const ROOT = new URL('../../../', import.meta.url)
 const ALL = marbleFiles().flatMap((path) =>

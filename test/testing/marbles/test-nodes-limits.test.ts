@@ -3,11 +3,11 @@ import { asapScheduler, firstValueFrom, observeOn, repeat, timeout, timer } from
 import { TestScheduler } from 'rxjs/testing'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import { defineRequest, defineStream, handle, observe, request, serve } from '../../../src/index.ts'
 import { fileStorage, openStore } from '../../../src/raft.ts'
 import { testNodes } from '../../../src/testing.ts'
-import { allowWarnings, takeUnexpectedWarnings } from '../../warnings.ts'
+import { allowWarnings, takeUnexpectedWarnings } from '../../support/warnings.ts'
 
 it('each async handler causes one warning', () => {
   const Price = defineRequest({ name: 'price', request: z.null(), reply: z.number() })

@@ -29,7 +29,7 @@ import { replayRecording } from '../../../src/testing/replay/replay-recording.ts
 import { replyWith } from '../../../src/services/requests/reply-with.ts'
 import { request } from '../../../src/services/requests/request.ts'
 import { simulate } from '../../../src/testing/simulation/simulate.ts'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 
 const reals: Real[] = []
 afterEach(async () => {

@@ -4,7 +4,7 @@ import { BROADCAST, type Pid } from '../../../src/common/model/pid.ts'
 import type { SimulationOptions, World } from '../../../src/testing/simulation/world.ts'
 import type { DeadLetter } from '../../../src/common/model/dead-letter.ts'
 import { simulate } from '../../../src/testing/simulation/simulate.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 const FIVE = { peers: 5, connected: true } as const
 

@@ -4,13 +4,13 @@ import { join } from 'node:path'
 import * as rx from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { describe, expect, it } from 'vitest'
-import { tempFolder } from '../../../harness/temp-folder.js'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import { type ClusterNode, durableLog, durableState } from '../../../src/index.ts'
 import { fileStorage, openStore } from '../../../src/raft.ts'
 import { clusterCommand, replay, replayAsync, runMarbleTests } from '../../../src/testing.ts'
 import { simulate, simulateAsync, testNodes } from '../../../src/testing.ts'
 import type { Local, Scenario, SimulationOptions, TraceEvent, World } from '../../../src/testing.ts'
-import { allowWarnings } from '../../warnings.ts'
+import { allowWarnings } from '../../support/warnings.ts'
 
 type Add = { readonly name: 'add'; readonly args: number }
 type Commands = rx.Observable<Add>

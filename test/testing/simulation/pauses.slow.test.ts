@@ -7,7 +7,7 @@ import type { TraceEvent } from '../../../src/node/recording/trace-event.ts'
 import { broadcast } from '../../../src/operators/broadcast.ts'
 import { heartbeat } from '../../../src/operators/heartbeat.ts'
 import { simulate } from '../../../src/testing/simulation/simulate.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 describe('a process that was paused', () => {
   it('may receive an envelope once that its sender has given up', () => {

@@ -5,7 +5,7 @@ import type { SimulationOptions, World } from '../../../src/testing/simulation/w
 import { BROADCAST } from '../../../src/common/model/pid.ts'
 import { elect } from '../../../examples/leader-election/elect.ts'
 import { simulate } from '../../../src/testing/simulation/simulate.ts'
-import '../../refuse-warnings.ts'
+import '../../support/refuse-warnings.ts'
 
 /** Runs a simulation, and returns its trace. */
 function traced(options: SimulationOptions, body: (world: World) => void): TraceEvent[] {

@@ -6,7 +6,7 @@ import { threadShareOf } from '../../../../src/common/ports/facilities/thread-sh
 import * as rx from '../../../../src/index.ts'
 import { ZMQ_TRAITS } from '../../../../src/node/transports/net/on-demand.ts'
 import { connectStore, openStore } from '../../../../src/raft.ts'
-import { Thread, openHosts, runThreads } from '../../../busy-hosts.ts'
+import { Thread, openHosts, runThreads } from '../../../support/busy-hosts.ts'
 import { memoryStorage, newDisk } from '../../../raft/replication/memory-storage.ts'
 import { News, Numbers, Work, upTo } from '../../../services/flow/cluster.ts'
 import { manualTime } from '../../../services/flow/manual-time.ts'

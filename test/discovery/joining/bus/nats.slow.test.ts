@@ -12,7 +12,7 @@ import { filter, firstValueFrom } from 'rxjs'
 import { Server } from 'socket.io'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { withDirectory } from '../../../../harness/temp-folder.js'
+import { withDirectory } from '../../../../tools/harness/temp-folder.js'
 import { authorization, eventually, failure, server, withNats } from '../../../node/transports/nats/servers.ts'
 
 const optionsOf = (url: string) => ({ cluster: 'shop', nats: { servers: [url] }, closeTimeoutMs: 500 })

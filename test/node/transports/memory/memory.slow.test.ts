@@ -7,7 +7,7 @@ import { memoryTransport } from '../../../../src/node/transports/memory/memory-t
 import { keyedTransport } from '../keyed-transport.ts'
 import { keysContract } from '../keys-contract.ts'
 import { transportContract } from '../contract.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const microtask = (work: () => void): void => queueMicrotask(work)
 let names = 0

@@ -1,6 +1,6 @@
 /** Nodes with `.creds` files, on a server in operator mode. */
 import { renameSync, writeFileSync } from 'node:fs'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { join } from 'node:path'
 import { nkeys } from '@nats-io/transport-node'
 import { expect, it } from 'vitest'

@@ -9,7 +9,7 @@ withNats('bench -- scale --nats', () => {
   it('opens more sessions than may dial at once, on one connection per process', async () => {
     const args = 'scale --nats --nodes 120 --processes 2 --idle-ms 200 --json'.split(' ')
     const { stdout } = await promisify(execFile)(process.execPath, [
-      absolute('bench/run.js'),
+      absolute('tools/bench/run.js'),
       ...args,
     ])
     expect(JSON.parse(stdout)).toMatchObject({

@@ -3,7 +3,7 @@ import { connect } from '@nats-io/transport-node'
 import { type Observable, firstValueFrom } from 'rxjs'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { type ClusterNode, type ConfigInput, type NodeOptions, createNode } from 'rx-cluster'
-import * as harness from '../../../../harness/nats.js'
+import * as harness from '../../../../tools/harness/nats.js'
 
 export const { authorization, startNats, startNatsCluster } = harness
 const absence = harness.natsAbsence()

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, afterEach, expect, it, vi } from 'vitest'
 import { listenPrivately } from '../../../../src/node/transports/zmq/hardened/inner-address.ts'
-import { IS_WINDOWS } from '../../../windows.ts'
+import { IS_WINDOWS } from '../../../support/windows.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'inner-'))
 afterAll(() => rmSync(folder, { recursive: true }))

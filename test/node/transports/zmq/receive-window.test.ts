@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { ReceiveWindow } from '../../../../src/node/transports/zmq/hardened/receive-window.ts'
-import * as zmtp from '../../../../faults/attacks/zmtp.js'
+import * as zmtp from '../../../../tools/faults/attacks/zmtp.js'
 
 const { preamble, part } = zmtp as { preamble: () => Buffer; part: (body: Buffer) => Buffer }
 const MIB = 2 ** 20

@@ -1,6 +1,6 @@
 /** The contract of transports, with ZeroMQ over every kind of address. */
 import { join } from 'node:path'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { keyedTransport } from '../keyed-transport.ts'
 import { keysContract } from '../keys-contract.ts'
 import { transportContract } from '../contract.ts'

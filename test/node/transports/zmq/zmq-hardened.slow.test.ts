@@ -1,7 +1,7 @@
 /** Hardened bindings and connections, against peers that would fill or end libzmq. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { AllowList, keyPairOf } from '../keyed-transport.ts'
-import { type Claims, ZmtpClient, curveMechanism } from '../../../faults/zmtp-client.ts'
+import { type Claims, ZmtpClient, curveMechanism } from '../../../../tools/faults/test/zmtp-client.ts'
 import { LIMITS, type TestBinding, bindTo, dialTo, sendHello } from '../recorded-ends.ts'
 import type { ZmqTransportOptions } from '../../../../src/node/transports/zmq/addon-transport.ts'
 import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'

@@ -5,7 +5,7 @@ import { firstValueFrom } from 'rxjs'
 import { localConfig } from '../../../../examples/local-config.ts'
 import { setImmediate } from 'node:timers/promises'
 import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const lookup = vi.hoisted(() => vi.fn())
 vi.mock('node:dns/promises', () => ({ lookup }))

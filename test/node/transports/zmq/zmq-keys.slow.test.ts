@@ -11,7 +11,7 @@ import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.
 import { encodeZ85 } from '../../../../src/common/base/z85.ts'
 import { AllowList, keyPairOf } from '../keyed-transport.ts'
 import { LIMITS, TestBinding, TestConnection, bindTo, dialTo, sendHello } from '../recorded-ends.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const MEMBER = keyPairOf('member')
 const ANY_PORT = 'tcp://127.0.0.1:0'

@@ -7,7 +7,7 @@ import { compile } from '../child.ts'
 import { join } from 'node:path'
 import { connect, createServer } from 'node:net'
 import { once } from 'node:events'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import type { AddressInfo } from 'node:net'
 import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'
 

@@ -10,12 +10,12 @@ import {
   numberedBytes,
   bindTo,
 } from '../recorded-ends.ts'
-import { ZmtpClient, nullMechanism } from '../../../faults/zmtp-client.ts'
+import { ZmtpClient, nullMechanism } from '../../../../tools/faults/test/zmtp-client.ts'
 import { descriptorCount, waitForDescriptorCount } from '../descriptors.ts'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const ANY_PORT = 'tcp://127.0.0.1:0'
 

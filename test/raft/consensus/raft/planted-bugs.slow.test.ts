@@ -4,7 +4,7 @@ import { FIRST_SEEDS, PLANTED_BUGS, plantedCore } from './planted-bugs.ts'
 import { describe, expect, it } from 'vitest'
 import { beforeFirstCommit, inJointChange, twoOfFive, withLearner, withRemovedLeader } from './outdated-leaders.ts'
 import { randomRun } from './random-run.ts'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 
 const SEEDS_MAX = 2_500
 const folder = tempFolder()

@@ -8,7 +8,7 @@ import { DEFAULT_LIMITS } from '../../../../src/common/model/limits.ts'
 import { RemoteProposer, type RemoteSetup } from '../../../../src/raft/replication/commands/remote-proposer.ts'
 import { createNode } from '../../../../src/index.ts'
 import { openReplica } from '../../../../src/raft.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const many = (length: number, item: unknown) => Array<unknown>(length).fill(item)
 

@@ -5,7 +5,7 @@ import { list, simGroup } from '../sim-group.ts'
 import { openReplica, whileLeader } from '../../../../src/raft.ts'
 import { raftSafety, simStorage } from '../../../../src/testing.ts'
 import { NEVER } from 'rxjs'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const peer = (pid: number) => ({ pid, endpoint: `tcp://node-${pid}:7000` })
 

@@ -1,8 +1,8 @@
 /** A key that the operator has removed does not come back through the log. */
 import { firstValueFrom as first } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { freePorts } from '../../../../harness/ports.js'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { freePorts } from '../../../../tools/harness/ports.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { formatKey } from '../../../../src/common/keys/key-text.ts'
 import { generateKeyPair } from '../../../../src/common/keys/x25519.ts'
 import { createNode } from '../../../../src/index.ts'

@@ -9,7 +9,7 @@ import { directory } from '../../../cli/command.ts'
 import fs from 'node:fs'
 import { localConfig } from '../../../../examples/local-config.ts'
 import { membershipOf } from '../../../../src/raft/consensus/raft/membership.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 it('reads a log of large records about once to replay it', async () => {
   await using folder = await directory()

@@ -1,9 +1,9 @@
 /** An `apply` that is not declared `async`, but returns a promise. Simulations refuse promises, so the nodes are real. */
 import { expect, it } from 'vitest'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import type { ClusterNode } from '../../../../src/index.ts'
 import { fileStorage, openReplica, recoverReplica } from '../../../../src/raft.ts'
-import { collectWarnings, openNodes, until } from '../../../habits/kit.ts'
+import { collectWarnings, openNodes, until } from '../../../api/kit.ts'
 
 const APPLIED_BUT_FAILED = {
   code: 'COMMAND_FAILED',

@@ -5,7 +5,7 @@ import { type List, type ListOptions, list, simGroup } from '../sim-group.ts'
 import { type World, raftSafety } from '../../../../src/testing.ts'
 import { describe, expect, it } from 'vitest'
 import { interval, mergeMap, take } from 'rxjs'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const formatOf = (world: World, pid: number) =>
   Number(

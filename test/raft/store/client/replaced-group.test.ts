@@ -1,7 +1,7 @@
 /** What `health` says of a client whose group was founded anew. */
 import { expect, it } from 'vitest'
 import { health } from '../../../../src/index.ts'
-import { allowWarnings } from '../../../warnings.ts'
+import { allowWarnings } from '../../../support/warnings.ts'
 import { type SimulatedGroup, withGroup } from '../simulated-group.ts'
 
 const CURES = {

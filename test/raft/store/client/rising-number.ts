@@ -2,7 +2,7 @@
 import { EMPTY, type Observable, catchError, interval, map, mergeMap, take } from 'rxjs'
 import { expect } from 'vitest'
 import type { Store } from '../../../../src/raft.ts'
-import { allowWarnings } from '../../../warnings.ts'
+import { allowWarnings } from '../../../support/warnings.ts'
 import { type SimulatedGroup, withGroup } from '../simulated-group.ts'
 
 export const WRITERS = {

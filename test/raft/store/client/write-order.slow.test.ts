@@ -1,7 +1,7 @@
 /** The order of one key's writes, for each kind of writer and of fault. */
 // @module-tag simulation
 import { describe, it } from 'vitest'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 import { FAULTS, expectRising } from './rising-number.ts'
 
 describe.each(['client', 'leader', 'follower'] as const)('the writes of a %s', (role) => {

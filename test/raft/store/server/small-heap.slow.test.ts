@@ -1,8 +1,8 @@
 /** A store in a process with a small heap. */
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { Program } from '../../../../harness/program.js'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { Program } from '../../../../tools/harness/program.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 
 const PROGRAM = fileURLToPath(new URL('small-heap.js', import.meta.url))
 const HEAP_BYTES = 96 * 1_048_576

@@ -4,7 +4,7 @@ import { PLANTED_BUGS } from './planted-bugs.ts'
 import { StoreState } from '../../../../src/raft/store/state/store-state.ts'
 import { editedCopy } from '../../consensus/edited-copy.ts'
 import { leaseRun } from './lease-run.ts'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 
 const SEEDS = 200
 const folder = tempFolder()

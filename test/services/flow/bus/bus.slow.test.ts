@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { Online, viewOf } from '../cluster.ts'
 import { onBus } from './on-bus.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 it('loads 10,000 records in pages, and repairs lost changes without false ones', () =>
   onBus((on, world, server) => {

@@ -6,7 +6,7 @@ import { FEATURE } from '../../../../src/services/flow/association/packet.ts'
 import { Directory } from '../../../../src/services/flow/directory/directory.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { World } from '../../../../src/testing.ts'
-import { collectWarnings } from '../../../habits/kit.ts'
+import { collectWarnings } from '../../../api/kit.ts'
 import { News, Numbers, type On, cluster } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { A_SUBJECT } from '../../../../src/services/flow/topics/subjects.ts'
 import type { World } from '../../../../src/testing.ts'
-import { allowWarnings } from '../../../warnings.ts'
+import { allowWarnings } from '../../../support/warnings.ts'
 import { Online, type On, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 

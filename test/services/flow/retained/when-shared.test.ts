@@ -5,7 +5,7 @@ import { z } from 'zod'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
-import { allowWarnings } from '../../../warnings.ts'
+import { allowWarnings } from '../../../support/warnings.ts'
 import { AnyNews, type On, cluster, publishAny, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 

@@ -8,11 +8,11 @@ import * as t from 'io-ts'
 import { firstValueFrom, from, merge, mergeMap, range } from 'rxjs'
 import { type TestContext, describe, it } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
-import { nodeCertificates } from '../../../../harness/certificates.js'
+import { nodeCertificates } from '../../../../tools/harness/certificates.js'
 // @ts-ignore The same.
-import { natsAbsence, startNats } from '../../../../harness/nats.js'
+import { natsAbsence, startNats } from '../../../../tools/harness/nats.js'
 // @ts-ignore The same.
-import { freePorts } from '../../../../harness/ports.js'
+import { freePorts } from '../../../../tools/harness/ports.js'
 import * as rx from '../../../../src/index.ts'
 import { see } from '../cluster.ts'
 

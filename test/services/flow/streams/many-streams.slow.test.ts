@@ -4,7 +4,7 @@ import { NEVER, map, mergeMap, range, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { type ClusterNode, observe, oneOf, serve } from '../../../../src/index.ts'
 import { Numbers, cluster, upTo } from '../cluster.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 it('a stream is one of 4,096 per peer, and gives its handler headers and a signal', () =>
   cluster((on, world) => {

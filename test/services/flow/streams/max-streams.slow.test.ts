@@ -3,7 +3,7 @@ import { NEVER, mergeMap, range } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { Numbers, cluster } from '../cluster.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 it('maxStreams can be raised', () =>
   cluster(

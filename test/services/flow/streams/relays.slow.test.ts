@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { Numbers, cluster, upTo } from '../cluster.ts'
 import { type Operator, ROWS, expectToSlowItsSource, lookUp } from './paused-relay.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 describe('a relayed stream with a paused reader', () => {
   it.each<[string, Operator]>([

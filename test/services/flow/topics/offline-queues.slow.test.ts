@@ -1,11 +1,11 @@
 /** Real processes, of which one stalls until the other has lost it. */
 import { it } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
-import { nodeCertificates } from '../../../../harness/certificates.js'
+import { nodeCertificates } from '../../../../tools/harness/certificates.js'
 // @ts-ignore The same.
-import { freePorts } from '../../../../harness/ports.js'
-import { Program } from '../../../../harness/program.js'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { freePorts } from '../../../../tools/harness/ports.js'
+import { Program } from '../../../../tools/harness/program.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { upTo } from '../cluster.ts'
 
 const numbersOf = ({ lines }: Program, kind: string) =>

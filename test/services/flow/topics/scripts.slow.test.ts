@@ -1,9 +1,9 @@
 /** A real script publishes a burst to two busy servers, and exits. */
 import { randomBytes } from 'node:crypto'
 import { describe, it } from 'vitest'
-import { natsAbsence, startNats } from '../../../../harness/nats.js'
-import { freePortRange } from '../../../../harness/port-range.js'
-import { Program } from '../../../../harness/program.js'
+import { natsAbsence, startNats } from '../../../../tools/harness/nats.js'
+import { freePortRange } from '../../../../tools/harness/port-range.js'
+import { Program } from '../../../../tools/harness/program.js'
 
 describe.each(['tcp', 'tls', 'nats'])('on %s', (scheme) => {
   it.for([undefined, 100])(

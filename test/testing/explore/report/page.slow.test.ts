@@ -5,10 +5,10 @@ import { pathToFileURL } from 'node:url'
 import { chromium } from 'playwright-core'
 import * as rx from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { durableLog, durableState } from '../../../../src/index.ts'
 import { type Scenario, explore } from '../../../../src/testing.ts'
-import { SKIP_NOTE, executablePath } from '../../../chromium.ts'
+import { SKIP_NOTE, executablePath } from '../../../support/chromium.ts'
 
 const MARKUP = `<img src=x onerror=alert(1)></script></text><!-- & '" é`
 const LONG = `${'long '.repeat(200)}end`

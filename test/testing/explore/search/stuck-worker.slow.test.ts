@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, it } from 'vitest'
-import { Program } from '../../../../harness/program.js'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { Program } from '../../../../tools/harness/program.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 
 const SCENARIO = `let seed
 export default {

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { defineRequest, defineStream, defineTopic, handle, listen, observe, publish, request, serve } from '../../../../src/index.ts'
 import { type Scenario, type TraceEvent, answersEveryCall, explore, fake, recordCalls, renderPlan } from '../../../../src/testing.ts'
 import { replay, simulate, simulateAsync, testNodes } from '../../../../src/testing.ts'
-import { takeUnexpectedWarnings as takeWarnings } from '../../../warnings.ts'
+import { takeUnexpectedWarnings as takeWarnings } from '../../../support/warnings.ts'
 
 const Pay = defineRequest({ name: 'pay', request: z.number(), reply: z.string() })
 const Ticks = defineStream({ name: 'ticks', request: z.null(), value: z.number() })

@@ -4,8 +4,6 @@ import * as t from 'io-ts'
 import { broadcast } from '../../../../src/operators/broadcast.ts'
 import { groupByPeer } from '../../../../src/operators/group-by-peer.ts'
 import { dedupe } from '../../../../src/operators/dedupe.ts'
-import { fromPeer } from '../../../../src/operators/from-peer.ts'
-import { byType } from '../../../../src/operators/by-type.ts'
 import { decodeMessage } from '../../../../src/operators/decode-message.ts'
 import type { RejectedMessage } from '../../../../src/operators/decode-message.ts'
 import type { Decoder } from '../../../../src/common/ports/schema.ts'
@@ -25,7 +23,7 @@ const DECODERS: Readonly<Record<string, Decoder<unknown>>> = {
   },
 }
 
-/** One command for each operator. */
+/** The commands that read other lanes, or check their arguments more, than `plainCommand` does. */
 export const ENVELOPE_COMMANDS: readonly MarbleCommand[] = [
   {
     name: 'broadcast',
@@ -44,21 +42,6 @@ export const ENVELOPE_COMMANDS: readonly MarbleCommand[] = [
       const outbox = new Subject<OutgoingEnvelope>()
       return { result: context.envelopes('source').pipe(sendTo(outbox)), lanes: { outbox } }
     },
-  },
-  {
-    name: 'fromPeer',
-    usage: 'fromPeer <pid> <pid> …, with the lane source',
-    build(context) {
-      const pids = context.args().map(Number)
-      return { result: context.envelopes('source').pipe(fromPeer(...pids)) }
-    },
-  },
-  {
-    name: 'byType',
-    usage: 'byType <type> <type> …, with the lane source',
-    build: (context) => ({
-      result: context.envelopes('source').pipe(byType(...(context.args() as [string]))),
-    }),
   },
   {
     name: 'groupByPeer',

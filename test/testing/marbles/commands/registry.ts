@@ -2,6 +2,8 @@
 import { REPLY_COMMANDS } from './answers.ts'
 import { WITH_SELF } from './consensus.ts'
 import { DISCOVERY_COMMANDS } from './discovery.ts'
+import { OPERATORS } from '../../../docs/operator-sources.ts'
+import { plainCommand } from './plain.ts'
 import { PROTOCOLS } from './protocols.ts'
 import { ENVELOPE_COMMANDS } from './envelopes.ts'
 import { TIME_COMMANDS } from './times.ts'
@@ -9,8 +11,7 @@ import type { MarbleRunner, MarbleCommand } from '../../../../src/testing/marble
 import { clusterCommand } from '../../../../src/testing/simulation/cluster-command/cluster-command.ts'
 import { WORK_COMMANDS } from './work.ts'
 
-/** The commands for `marbles/` and for the docs. */
-export const COMMANDS: readonly (MarbleCommand | MarbleRunner)[] = [
+const WRITTEN: readonly (MarbleCommand | MarbleRunner)[] = [
   ...ENVELOPE_COMMANDS,
   ...TIME_COMMANDS,
   ...WORK_COMMANDS,
@@ -18,4 +19,10 @@ export const COMMANDS: readonly (MarbleCommand | MarbleRunner)[] = [
   ...DISCOVERY_COMMANDS,
   WITH_SELF,
   clusterCommand(PROTOCOLS),
+]
+
+/** The commands for `marbles/` and for the docs. An operator without one of its own gets a plain one. */
+export const COMMANDS: readonly (MarbleCommand | MarbleRunner)[] = [
+  ...WRITTEN,
+  ...OPERATORS.filter((name) => !WRITTEN.some((command) => command.name === name)).map(plainCommand),
 ]

@@ -1,6 +1,6 @@
 /** An application's own `main()`: its node, folders, signals and exit. */
 import { writeFileSync } from 'node:fs'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Subscription, firstValueFrom, of } from 'rxjs'
@@ -11,7 +11,7 @@ import { fileStorage, openStore } from '../../../../src/raft.ts'
 import { type AsyncWorld, simulateAsync } from '../../../../src/testing.ts'
 import { secretOf } from '../../../discovery/joining/deployment.ts'
 import { inProcess } from './in-process.ts'
-import { allowWarnings } from '../../../warnings.ts'
+import { allowWarnings } from '../../../support/warnings.ts'
 
 const typesOf = (world: AsyncWorld, wanted = ['crashed', 'closed', 'output']) => {
   const seen: unknown[] = []

@@ -11,7 +11,7 @@ import zlib from 'node:zlib'
 import { throwError } from 'rxjs'
 import { expect, it } from 'vitest'
 import { type AsyncWorld, simulate, simulateAsync } from '../../../../src/testing.ts'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { inProcess } from './in-process.ts'
 
 const FILE = new URL(import.meta.url)

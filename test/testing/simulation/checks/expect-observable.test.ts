@@ -1,7 +1,7 @@
 /** `expectObservable`, `cold` and `expectSubscriptions` in a simulation. */
 import { NEVER, finalize, ignoreElements, interval, map, of, shareReplay, throwError } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { allowWarnings } from '../../../warnings.ts'
+import { allowWarnings } from '../../../support/warnings.ts'
 import * as rx from '../../../../src/index.ts'
 import { type World, simulate, simulateAsync } from '../../../../src/testing.ts'
 import { AnyWork, Anything } from '../../../services/flow/cluster.ts'

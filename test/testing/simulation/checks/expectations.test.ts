@@ -1,6 +1,6 @@
 /** Expectations: marbles of what nodes receive and emit. */
 import { describe, expect, it } from 'vitest'
-import { allowWarnings } from '../../../warnings.ts'
+import { allowWarnings } from '../../../support/warnings.ts'
 import { filter, map } from 'rxjs'
 import { SimulationError, type World, simulate } from '../../../../src/testing.ts'
 import { BROADCAST } from '../../../../src/common/model/pid.ts'

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type * as Rx from 'rxjs'
 import { expect, it } from 'vitest'
-import { tempFolder } from '../../../../harness/temp-folder.js'
+import { tempFolder } from '../../../../tools/harness/temp-folder.js'
 import { simulate } from '../../../../src/testing.ts'
 
 it('names a second copy of RxJS, whose timers are real', () => {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
 import { VirtualClock } from '../../../../src/testing/simulation/time/virtual-clock.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 /** A simple model of the clock. */
 class SortedListClock {

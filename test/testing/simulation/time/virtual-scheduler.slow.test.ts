@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
 import { VirtualClock } from '../../../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../../../src/testing/simulation/time/virtual-scheduler.ts'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 type Step = (source: rx.Observable<unknown>, scheduler: rx.SchedulerLike) => rx.Observable<unknown>
 

@@ -9,7 +9,7 @@ import type { ClusterError } from '../../../../src/common/model/cluster-error.ts
 import type { Protocol, World } from '../../../../src/testing/simulation/world.ts'
 import { simulate } from '../../../../src/testing/simulation/simulate.ts'
 import { intervalProvider } from 'rxjs/internal/scheduler/intervalProvider'
-import '../../../refuse-warnings.ts'
+import '../../../support/refuse-warnings.ts'
 
 const runOn = (world: World): void => world.run(1_000)
 

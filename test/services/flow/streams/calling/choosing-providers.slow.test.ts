@@ -17,7 +17,7 @@ import * as rx from '../../../../../src/index.ts'
 import type { World } from '../../../../../src/testing.ts'
 import { type On, Work, cluster, upTo } from '../../cluster.ts'
 import { FAULTS, at, atOnce, feeds, itAvoidsEachFault } from '../long-streams.ts'
-import '../../../../refuse-warnings.ts'
+import '../../../../support/refuse-warnings.ts'
 
 interface Behaviour {
   ms: number

@@ -6,7 +6,7 @@ import { NO_EVIDENCE } from '../../../../../src/services/flow/streams/shedding/s
 import type { ServedStream } from '../../../../../src/services/flow/streams/serving/served-stream.ts'
 import { Lane, type Start, Starts } from '../../../../../src/services/flow/streams/serving/starts.ts'
 import type { Environment } from '../../../../../src/common/ports/environment.ts'
-import '../../../../refuse-warnings.ts'
+import '../../../../support/refuse-warnings.ts'
 
 /** Runs timers, sockets and tasks in turn. As ZeroMQ does, it stops reading after 5 ms. */
 class Loop {

@@ -4,7 +4,7 @@ import { concat, concatMap, defer, last, map, merge, of, retry, throwError, time
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../../src/index.ts'
 import { HiddenTimeout } from '../../../../../src/services/flow/streams/shedding/hidden-timeout.ts'
-import { allowWarnings } from '../../../../warnings.ts'
+import { allowWarnings } from '../../../../support/warnings.ts'
 import { AnyWork, Numbers, type On, Work, cluster, upTo } from '../../cluster.ts'
 import { ask, count, offer } from '../../offered-load.ts'
 

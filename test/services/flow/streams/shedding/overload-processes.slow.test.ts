@@ -6,7 +6,7 @@ import * as t from 'io-ts'
 import { type Observable, catchError, firstValueFrom, interval, map, mergeMap, of, range, take, toArray } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
-import { freePorts } from '../../../../../harness/ports.js'
+import { freePorts } from '../../../../../tools/harness/ports.js'
 import * as rx from '../../../../../src/index.ts'
 import { ClusterClient } from '../../../../../src/nestjs.ts'
 
