@@ -1,4 +1,4 @@
-/** A transport over Unix sockets, without a native addon. See docs/how-to/write-a-transport.md. */
+/** A transport over Unix sockets, without a native addon. See docs/running/write-a-transport.md. */
 import { Socket, createServer } from 'node:net'
 import type { Frame, Transport } from 'rx-cluster'
 

@@ -8,7 +8,7 @@ import { documents } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
-const { text } = documents().find(({ path }) => path.endsWith('simulate-async-code.md'))!
+const { text } = documents().find(({ path }) => path.endsWith('testing/async-code.md'))!
 const blocks = (language: string) =>
   fencesOf(text).flatMap(({ info, body }) => (info === language ? body : []))
 

@@ -6,8 +6,8 @@ import { absolute } from './documents.ts'
 import { type Edit, importSample, joined, sampleOf } from './samples.ts'
 
 const read = (path: string) => readFileSync(absolute(path), 'utf8')
-const MARBLES = 'docs/how-to/marble-tests.md'
-const SIMULATION = 'docs/reference/simulation.md'
+const MARBLES = 'docs/testing/marbles.md'
+const SIMULATION = 'docs/testing/simulator.md'
 
 /** Takes the place of a test runner. */
 const RUNNER = `import { expect, onTestFinished } from 'vitest'
@@ -75,7 +75,7 @@ const SAMPLES: readonly Sample[] = [
   },
   {
     name: 'the marble test of a lease',
-    source: sampleOf('docs/how-to/leases-and-rounds.md', 'const holder'),
+    source: sampleOf('docs/protocols/own-protocols.md', 'const holder'),
     bugs: {
       'a timer ends the lease': [
         "node.inbox.pipe(rx.map(() => (performance.now() < endMs ? 'served' : 'refused')))",
@@ -87,7 +87,7 @@ const SAMPLES: readonly Sample[] = [
   },
   {
     name: 'the marble test of the first simulation',
-    source: sampleOf('docs/tutorial/first-simulation.md', 'replies across a partition'),
+    source: sampleOf('docs/testing/first-simulation.md', 'replies across a partition'),
     bugs: {
       'a node replies twice': [
         'node.inbox.pipe(replyWith',
@@ -99,7 +99,7 @@ const SAMPLES: readonly Sample[] = [
   {
     name: 'the assertion of the first simulation',
     source: sampleOf(
-      'docs/tutorial/first-simulation.md',
+      'docs/testing/first-simulation.md',
       'const shop',
       'function countCharges',
       'const outage',
@@ -109,13 +109,13 @@ const SAMPLES: readonly Sample[] = [
   },
   {
     name: 'the marble test of Paxos',
-    source: sampleOf('docs/tutorial/first-consensus.md', 'function paxos', 'as drawn'),
+    source: sampleOf('docs/protocols/paxos.md', 'function paxos', 'as drawn'),
     bugs: { 'a proposer ignores the votes': ['vote ? vote.value : wish', 'wish', /coffee/] },
   },
   {
     name: 'the marble test of the board',
     source: sampleOf(
-      'docs/tutorial/first-service.md',
+      'docs/services/first-service.md',
       'const Chat',
       'function visitsOf',
       'a late visitor',
@@ -127,7 +127,7 @@ const SAMPLES: readonly Sample[] = [
   },
   {
     name: 'the plain unit test',
-    source: sampleOf('docs/how-to/developing.md', 'the shop names a price').replace(
+    source: sampleOf('docs/running/developing.md', 'the shop names a price').replace(
       'inproc://test-',
       () => 'inproc://test-${import.meta.url.split("/").at(-2)}-',
     ),
@@ -135,7 +135,7 @@ const SAMPLES: readonly Sample[] = [
   },
   {
     name: 'the test of SQL behind a fake',
-    source: sampleOf('docs/how-to/simulate-async-code.md', '// jobs.test.js'),
+    source: sampleOf('docs/testing/async-code.md', '// jobs.test.js'),
     bugs: {
       'a restarted consumer does not listen': [
         'const protocol = async () => {',
@@ -193,7 +193,7 @@ it('the search of a replicated log fails if a leader commits what a minority has
   const source = joined(
     "import { explore, registerWorkload } from 'rx-cluster/testing'",
     read('examples/raft.ts'),
-    sampleOf('docs/how-to/exploring.md', 'registerWorkload({'),
+    sampleOf('docs/testing/searches.md', 'registerWorkload({'),
   )
   const oneSeed: Edit = ['seeds: 50', 'firstSeed: 7, seeds: 1, shrink: false, progress: () => {}']
   await run(source, oneSeed)
@@ -219,7 +219,7 @@ it("the page's operator lets deepStrictEqual compare peers", async () => {
 it('Figure 8 is not as drawn without the commit rule', async () => {
   const source = joined(
     read('examples/raft.ts'),
-    sampleOf('docs/tutorial/raft-as-streams.md', 'runMarbleTests('),
+    sampleOf('docs/protocols/raft-as-streams.md', 'runMarbleTests('),
   )
   const drawing = run(
     source,

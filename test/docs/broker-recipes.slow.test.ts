@@ -15,7 +15,7 @@ import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
-const FENCES = ['how-to/nestjs', 'reference/nestjs', 'how-to/socket-io'].flatMap((name) => fencesOf(readFileSync(absolute(`docs/${name}.md`), 'utf8')))
+const FENCES = ['integrations/nestjs', 'integrations/socket-io'].flatMap((name) => fencesOf(readFileSync(absolute(`docs/${name}.md`), 'utf8')))
 const COMPOSE = parse(FENCES.find(({ info }) => info === 'yaml')!.body, { merge: true })
 /** The second service of the Compose file. It places an order, and prints what it hears. */
 const MAILER = `

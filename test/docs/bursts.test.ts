@@ -15,11 +15,11 @@ const FAILING = 500
 
 it.each([
   'README.md',
-  'docs/reference/node.md',
-  'docs/reference/operators.md',
-  'docs/reference/essentials.md',
-  'docs/reference/topics.md',
-  'docs/how-to/troubleshooting.md',
+  'docs/protocols/node.md',
+  'docs/protocols/operators.md',
+  'docs/start/essentials.md',
+  'docs/services/topics.md',
+  'docs/operating/troubleshooting.md',
 ])('the sample in %s handles every message, and logs the one that fails', async (path) => {
   const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://burst-${pid}` }))
   const node = await library.createNode({ peers }, 1)

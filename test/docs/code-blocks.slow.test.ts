@@ -34,7 +34,7 @@ afterEach(() => {
 
 it('the documents have blocks, and tsc accepts them', () => {
   const paths = DOCUMENTS.map(({ path }) => path)
-  expect(paths).toEqual(expect.arrayContaining(['docs/reference/simulation.md', 'src/operators']))
+  expect(paths).toEqual(expect.arrayContaining(['docs/testing/simulator.md', 'src/operators']))
   expect(checkTypes('src/operators', ...paths)).toBe('')
 })
 

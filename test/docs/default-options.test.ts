@@ -8,7 +8,7 @@ const NEEDLESS = /\b(?:maxStallMs|callsAfterStall|topicBufBytes): |\bretainMs: I
 
 const SAMPLES = [
   ...documents()
-    .filter(({ path }) => !/CHANGELOG|appendix|upgrade/.test(path))
+    .filter(({ path }) => !/CHANGELOG|appendix|upgrading/.test(path))
     .flatMap(({ path, text }) => fencesOf(text).map(({ body }) => ({ path, text: body }))),
   ...['.ts', '.js'].flatMap((suffix) => filesBelow('examples', suffix)),
   ...['tools/faults/week', 'tools/faults/samples'].flatMap((folder) => filesBelow(folder, '.js')),
@@ -22,7 +22,7 @@ const SAMPLES = [
 
 it('finds the samples of the manual, the examples, the week and the docstrings', () => {
   const some = [
-    'docs/tutorial/first-service.md',
+    'docs/services/first-service.md',
     'examples/chat/main.ts',
     'examples/deploy/fastify.js',
     'tools/faults/week/instance.js',

@@ -24,6 +24,11 @@ export function documents(): readonly Document[] {
     .map((path) => ({ path, text: readFileSync(new URL(path, ROOT), 'utf8') }))
 }
 
+/** The pages of the manual, without the appendix and the pictures. */
+export function manual(): readonly Document[] {
+  return documents().filter(({ path }) => /^docs\/(?!appendix|marbles)/.test(path))
+}
+
 /** The operators' docstrings as one document, because their page omits examples and marble tests. */
 function operatorDocstrings(): Document {
   const path = 'src/operators'
@@ -89,7 +94,7 @@ export function withoutFences(text: string): string {
     .join('\n')
 }
 
-/** The text of a page, or of one of its sections: `how-to/backup` or `how-to/backup#Save a backup`. */
+/** The text of a page, or of one of its sections: `store/backup` or `store/backup#Save a backup`. */
 export function textOf(place: string): string {
   const [page, heading] = place.split('#')
   const text = readFileSync(absolute(`docs/${page}.md`), 'utf8')

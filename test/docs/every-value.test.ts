@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { importSample, sampleOf } from './samples.ts'
 
 type Checks = Pick<Scenario, 'checks'>
-const recipe = sampleOf('docs/how-to/exploring.md', 'haveAll')
+const recipe = sampleOf('docs/testing/searches.md', 'haveAll')
 const { checks } = await importSample<Checks>(`export ${recipe}`)
 
 /** Saves each new value, and sends all of its values at each tick. */

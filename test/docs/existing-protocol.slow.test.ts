@@ -9,7 +9,7 @@ import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
 const cwd = createPackedProject(['@markwylde/liferaft'])
-for (const { info, body } of fencesOf(readFileSync(absolute('docs/how-to/existing-protocol.md'), 'utf8')))
+for (const { info, body } of fencesOf(readFileSync(absolute('docs/protocols/own-protocols.md'), 'utf8')))
   if (info === 'js') writeFileSync(join(cwd, body.slice(3, body.indexOf('\n'))), body)
 afterAll(() => rmSync(cwd, { recursive: true }))
 

@@ -10,7 +10,7 @@ import { fencesOf } from './fences.ts'
 
 const Rows = rx.defineTopic({ name: 'rows', value: z.number() })
 const ROWS = Array.from({ length: 3_000 }, (_, index) => index)
-const fences = fencesOf(readFileSync(absolute('docs/reference/topics.md'), 'utf8'))
+const fences = fencesOf(readFileSync(absolute('docs/services/topics.md'), 'utf8'))
 const { body } = fences.find((fence) => fence.body.includes('await whenPublished'))!
 const runImport = new Function(
   '{ publishOne, whenPublished }, node, Rows, rows',

@@ -1,20 +1,18 @@
-/** Runs the recipe "Check progress while links stay cut" with the packed package. */
+/** Runs the recipe `examples/searches/cuts.js` with the packed package. */
 // @module-tag simulation
 import { spawnSync } from 'node:child_process'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { transformSync } from 'rolldown/utils'
 import { afterAll, expect, it } from 'vitest'
 import { CHECK_QUORUM, PRE_VOTE, raftWith } from '../scenarios/consensus/pre-vote.ts'
-import { absolute } from './documents.ts'
-import { fencesOf } from './fences.ts'
+import { read } from '../guards/sources.ts'
 import { createPackedProject } from './packed-project.ts'
 
 const cwd = createPackedProject(['io-ts', 'fp-ts'])
 afterAll(() => rmSync(cwd, { recursive: true, maxRetries: 5 }))
 
-const page = readFileSync(absolute('docs/how-to/stronger-searches.md'), 'utf8')
-const recipe = fencesOf(page).find(({ body }) => body.startsWith('// cuts.js'))!.body
+const recipe = read('examples/searches/cuts.js')
 
 /** Ten pairs of nodes, each with seven links to keep. */
 const PASSED = { status: 0, stdout: '70 runs\n', stderr: '' }

@@ -21,7 +21,7 @@ it.each(OPERATORS)('$path has a marble test in its docstring', ({ path, text }) 
 
 it('the documents have marble tests', () => {
   const paths = DOCUMENTS.map(({ path }) => path)
-  expect(paths).toEqual(expect.arrayContaining(['docs/reference/marbles.md', 'src/operators']))
+  expect(paths).toEqual(expect.arrayContaining(['docs/testing/marbles.md', 'src/operators']))
 })
 
 describe.each([...OPERATORS, ...DOCUMENTS])('$path', ({ path, text }) => {

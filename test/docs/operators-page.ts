@@ -1,10 +1,10 @@
-/** The page `docs/reference/operators.md`, made from the docstrings of `src/operators`. */
+/** The page `docs/protocols/operators.md`, made from the docstrings of `src/operators`. */
 import { type OperatorSource, camelCase } from './operator-sources.ts'
 
 const HEAD = `# Operators
 
 Operators keep their state per subscription, and throw \`INVALID_ARGUMENT\` for an invalid argument. A
-\`mailbox\` is a node, a [channel](channels.md) or the result of \`typed\`. In the examples, \`Vote\` is a schema,
+\`mailbox\` is a node, a [channel](node.md#channels) or the result of \`typed\`. In the examples, \`Vote\` is a schema,
 \`save\` returns a promise, and \`z\` is zod. The [gallery](../marbles/README.md) explains the diagrams.
 
 This page is generated from the docstrings, which also have the types, the edge cases and the sources.
@@ -12,7 +12,7 @@ Your editor shows them.
 
 Schemas must be synchronous. One that throws or returns a promise rejects that message, and the
 first promise causes a process warning. For the results of a handler, see
-[What a handler returns](streams.md#what-a-handler-returns).
+[What a handler returns](../services/requests.md#what-a-handler-returns).
 `
 const COLUMNS_MAX = 100
 

@@ -1,11 +1,11 @@
-/** `docs/reference/operators.md` has what the docstrings of the operators have. */
+/** `docs/protocols/operators.md` has what the docstrings of the operators have. */
 import { expect, it } from 'vitest'
 import { filesIn } from '../guards/sources.ts'
 import { kebabCase, operatorsPage } from './operators-page.ts'
 import { OPERATOR_SOURCES as sources, camelCase } from './operator-sources.ts'
 
-it('docs/reference/operators.md is up to date: if not, run this file with -u', async () => {
-  await expect(operatorsPage(sources)).toMatchFileSnapshot('../../docs/reference/operators.md')
+it('docs/protocols/operators.md is up to date: if not, run this file with -u', async () => {
+  await expect(operatorsPage(sources)).toMatchFileSnapshot('../../docs/protocols/operators.md')
 })
 
 it('every operator has a picture, and a usage', () => {

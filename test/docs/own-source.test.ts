@@ -8,7 +8,7 @@ import { simulate } from '../../src/testing.ts'
 import { steady } from '../../src/discovery.ts'
 
 it('logs a failed poll, and polls again', () => {
-  const fences = fencesOf(readFileSync(absolute('docs/how-to/discovery.md'), 'utf8'))
+  const fences = fencesOf(readFileSync(absolute('docs/running/discovery.md'), 'utf8'))
   const { body } = fences.find((one) => one.body.includes('membersInConsul'))!
   const code = body.replaceAll(/^(import|declare|const node) .*$/gm, '')
   simulate({ peers: 2 }, (world) => {

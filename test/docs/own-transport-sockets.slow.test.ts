@@ -9,7 +9,7 @@ import { removeBlocks, writeBlocks } from './code-blocks.ts'
 import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'
 
-const text = readFileSync(absolute('docs/how-to/write-a-transport.md'), 'utf8')
+const text = readFileSync(absolute('docs/running/write-a-transport.md'), 'utf8')
 const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-'))
 let count = 0
 

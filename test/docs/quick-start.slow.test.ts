@@ -12,10 +12,10 @@ import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
 const readme = readFileSync(absolute('README.md'), 'utf8')
-const tutorial = textOf('tutorial/first-service')
-const redis = textOf('how-to/coming-from-redis')
-const guarantees = textOf('explanation/guarantees')
-const search = textOf('how-to/break-the-election')
+const tutorial = textOf('services/first-service')
+const redis = textOf('start/when-not-to-use')
+const guarantees = textOf('protocols/node')
+const search = textOf("protocols/paxos#Break the README's election")
 const project = createPackedProject(['zod', '@types/node'])
 afterAll(() => rmSync(project, { recursive: true, force: true }))
 
@@ -44,7 +44,7 @@ function start(command: string) {
 }
 
 it('two processes exchange beats, and end on SIGINT', { timeout: 90_000 }, async () => {
-  const program = programOf('Watch a node catch up').replace('7000', `${await freePortRange(3)}`)
+  const program = programOf('# The node').replace('7000', `${await freePortRange(3)}`)
   writeFileSync(join(project, 'hello.mjs'), program)
   const [one, two] = [start('node hello.mjs 1'), start('node hello.mjs 2')]
   await Promise.all([one.prints('from 2 { beat: 1 }'), two.prints('from 1 { beat: 1 }')])

@@ -1,4 +1,4 @@
-/** The drawing in `docs/how-to/recording.md` is the one that `rx-cluster show` prints. */
+/** The drawing in `docs/testing/recording.md` is the one that `rx-cluster show` prints. */
 import type { Incarnation } from '../../src/common/model/envelope.ts'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
@@ -41,7 +41,7 @@ function recordedEvents(): readonly NodeTraceEvent[] {
   ]
 }
 
-it('docs/how-to/recording.md shows what show prints', () => {
+it('docs/testing/recording.md shows what show prints', () => {
   const recording = {
     pid: 1,
     incarnation: 'b1531ec3334d71b3' as Incarnation,
@@ -55,5 +55,5 @@ it('docs/how-to/recording.md shows what show prints', () => {
   }
   const lines = renderRecordingTimeline(recording, { columns: 100, last: 200 })
   const expected = [COMMAND, ...lines].map((line) => line.trimEnd()).join('\n')
-  expect(readFileSync(absolute('docs/how-to/recording.md'), 'utf8')).toContain(`\n${expected}\n`)
+  expect(readFileSync(absolute('docs/testing/recording.md'), 'utf8')).toContain(`\n${expected}\n`)
 })

@@ -1,4 +1,4 @@
-/** The recipe `onScheduleOnce`, as it stands in the manual. */
+/** The recipe `onScheduleOnce`. */
 // @module-tag simulation
 import { collectWarnings } from '../api/kit.ts'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 
 const MAIN = absolute('dist/cli/main.js')
 const UP = 'npx rx-cluster up '
-const block = fencesOf(readFileSync(absolute('docs/tutorial/tour.md'), 'utf8')).find(({ body }) =>
+const block = fencesOf(readFileSync(absolute('docs/start/tour.md'), 'utf8')).find(({ body }) =>
   body.includes('rx-cluster init'),
 )
 const here = mkdtempSync(join(tmpdir(), 'rx-cluster-secured-'))

@@ -82,6 +82,6 @@ it('the manual names the settings that a recording lacks', async () => {
   const node = await createNode({ peers, ...ALL }, 1)
   onTestFinished(() => node.close())
   const { limits } = node.recording()!
-  const [item = ''] = /\*\*Some settings\.\*\*[^.]*/.exec(textOf('how-to/recording')) ?? []
+  const [item = ''] = /\*\*Some settings\.\*\*[^.]*/.exec(textOf('testing/recording')) ?? []
   expect(item.match(/(?<=`)\w+(?=`)/g)).toEqual(LIMIT_KEYS.filter((key) => !(key in limits)))
 })

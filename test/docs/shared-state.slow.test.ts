@@ -1,25 +1,27 @@
-/** The recipes for writes of docs/how-to/shared-state.md, as they stand there. */
+/** The recipes for writes of docs/services/shared-state.md. */
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { transformSync } from 'rolldown/utils'
 import { firstValueFrom, timeout } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
+import { dailyCounts } from '../../examples/state/daily-counts.ts'
+import { stockOf } from '../../examples/state/stock.ts'
 import { Program } from '../../tools/harness/program.js'
 import { seededRandom } from '../../src/common/base/seeded-random.ts'
 import { type ClusterNode, retainedMap } from '../../src/index.ts'
 import { type Store, type UpdateOnceResult, openStore, updateOnce } from '../../src/raft.ts'
 import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts'
 import { collectWarnings } from '../api/kit.ts'
+import { read } from '../guards/sources.ts'
 import { upTo } from '../services/flow/cluster.ts'
 import { textOf } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
-import { recipeOf } from './recipes.ts'
+import { importSample, sampleOf } from './samples.ts'
 
-const { Readings, report, deviceState } = await recipeOf('shared-state', 'deviceState')
-const { dailyCounts } = await recipeOf('shared-state', 'dailyCounts')
-const { stockOf } = await recipeOf('shared-state', 'stockOf')
+// oxlint-disable-next-line typescript/no-explicit-any -- the sample's types are checked with the page
+const { Readings, report, deviceState } = await importSample<any>(sampleOf('docs/services/shared-state.md', 'function deviceState'))
 
 const MEMBERS = [1, 2, 3]
 const INSTANCES = [4, 5, 6, 7]
@@ -125,8 +127,8 @@ describe('the stock', () => {
   it('needs one more process on a laptop, whose values survive a kill', async () => {
     const cwd = createPackedProject(['zod'])
     onTestFinished(() => rmSync(cwd, { recursive: true, force: true }))
-    const blockWith = (text: string) => fencesOf(textOf('how-to/shared-state')).find(({ body }) => body.includes(text))!.body
-    const instance = `${transformSync('stock.ts', blockWith('function stockOf')).code}
+    const blockWith = (text: string) => fencesOf(textOf('services/shared-state')).find(({ body }) => body.includes(text))!.body
+    const instance = `${transformSync('stock.ts', read('examples/state/stock.ts')).code}
       import { joinCluster } from 'rx-cluster'
       const node = await joinCluster({ cluster: 'shop', minPeers: 1 })
       const { store, add } = stockOf(node, [1])

@@ -3,17 +3,18 @@
 // As the page on protocol libraries says, this import comes before that of a library.
 import { type Scenario, explore } from 'rx-cluster/testing'
 import { expect, it } from 'vitest'
+import { read } from '../guards/sources.ts'
 import { type Edit, importSample, joined, sampleOf } from './samples.ts'
 
 const SOURCES = {
   election: joined(
     sampleOf('README.md', '// election.ts'),
-    sampleOf('docs/how-to/break-the-election.md', 'explore('),
+    sampleOf('docs/protocols/paxos.md', 'oneLeaderPerTerm'),
   ),
-  rounds: sampleOf('docs/how-to/leases-and-rounds.md', 'function byRounds'),
-  liferaft: sampleOf('docs/how-to/existing-protocol.md', '// elect.mjs', '// search.mjs'),
-  paxos: sampleOf('docs/tutorial/first-consensus.md', 'function paxos', 'function randomWishes'),
-  vote: sampleOf('docs/how-to/stronger-searches.md', '// vote.js', '// scenario.js').replace(
+  rounds: read('examples/consensus/rounds.ts').replace('export const scenario', 'const scenario'),
+  liferaft: sampleOf('docs/protocols/own-protocols.md', '// elect.mjs', '// search.mjs'),
+  paxos: sampleOf('docs/protocols/paxos.md', 'function paxos', 'function randomWishes'),
+  vote: joined(read('examples/searches/vote.js'), read('examples/searches/scenario.js')).replace(
     'export default',
     'const scenario =',
   ),

@@ -17,7 +17,7 @@ const HANDLERS = FILES.flatMap(({ path, text }) =>
 )
 
 it('finds the handlers of the manual and the examples', () => {
-  const some = ['README.md', 'docs/how-to/socket-io.md', 'examples/deploy/store.js']
+  const some = ['README.md', 'docs/integrations/socket-io.md', 'examples/deploy/store.js']
   expect(HANDLERS.map(({ path }) => path)).toEqual(expect.arrayContaining(some))
 })
 

@@ -9,13 +9,13 @@ import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'
 
 const read = (path: string) => readFileSync(absolute(path), 'utf8')
-const blocksOf = (page: string) => fencesOf(read(`docs/how-to/${page}.md`)).map(({ body }) => body)
+const blocksOf = (page: string) => fencesOf(read(`docs/testing/${page}.md`)).map(({ body }) => body)
 const joined = (...files: string[]) => files.join('\n').replaceAll(/^import .* from '\.\/.*$/gm, '')
 
 /** Each without its bug. */
 const SOURCES = {
-  counter: `${blocksOf('exploring')[0]!.split('const shrink')[0]!.replace('rx.retry(3),', '')}\nexport default counter`,
-  payments: joined(...blocksOf('simulate-async-code').slice(1, 3), 'export default scenario').replace('charge(order)', 'charge(order, order)'),
+  counter: `${blocksOf('searches')[0]!.split('const shrink')[0]!.replace('rx.retry(3),', '')}\nexport default counter`,
+  payments: joined(...blocksOf('async-code').slice(1, 3), 'export default scenario').replace('charge(order)', 'charge(order, order)'),
   raft: joined(read('examples/raft.ts'), read('examples/raft-scenario.ts'), 'export default raftScenario(raft)'),
 }
 type Name = keyof typeof SOURCES
@@ -65,5 +65,5 @@ it.each<[Name, string, string, string]>([
 it('the manual shows the report of a typo', async () => {
   const { report } = await search('payments', 'await db.insert(', 'await db.add(', { strict: false }, 20)
   const withoutLines = (text: string) => text.replace(/\.js:\d+/, '')
-  expect(withoutLines(report.text)).toContain(withoutLines(blocksOf('exploring').find((block) => block.startsWith('explore: '))!))
+  expect(withoutLines(report.text)).toContain(withoutLines(blocksOf('searches').find((block) => block.startsWith('explore: '))!))
 })

@@ -1,17 +1,16 @@
-/** The recipes of the manual that keep state in a retained topic, as they stand there, and one of earlier releases. */
+/** The recipes that keep state in a retained topic, and one of earlier releases. */
 // @module-tag simulation
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cron } from 'croner'
 import { type Observable, firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
+import { onSchedule } from '../../examples/jobs/on-schedule.ts'
+import { orderEvents } from '../../examples/services/order-events.ts'
 import { type ClusterNode, defineTopic, joinCluster, publishOne, retainedMap } from '../../src/index.ts'
 import { simulateAsync } from '../../src/testing.ts'
 import { cluster } from '../services/flow/cluster.ts'
 import { Devices, deviceStates, report } from './one-owner-per-key.ts'
-import { recipeOf } from './recipes.ts'
-
-const { onSchedule } = await recipeOf('instances', 'onSchedule')
 
 it.each(['0 6 * * *', '0 6 1 * *'].flatMap((schedule) => ['fails', 'hangs', 'succeeds'].map((outcome) => [schedule, outcome])))(
   'each tick of "%s" runs once, if a deploy follows a run that %s',
@@ -119,7 +118,7 @@ it.each(['is behind a partition', 'cannot read the values'])('an instance that %
       publishOne(node, AnyRuns, 'report', lastRun)
     } else if (restarts > 0) {
       deviceStates(node).subscribe()
-      onSchedule(node, 'report', { nextRun: (last: Date) => new Date(last.getTime() + 200_000) }, async () => void runs++)
+      onSchedule(node, 'report', { nextRun: (last: Date) => new Date(last.getTime() + 200_000) } as Cron, async () => void runs++)
     }
   }
   await simulateAsync({ peers: 2, protocol }, async (world) => {
@@ -137,8 +136,6 @@ it.each(['is behind a partition', 'cannot read the values'])('an instance that %
   })
 })
 
-const { orderEvents } = await recipeOf('shared-state', 'orderEvents')
-
 it('each step of a saga runs once, although an instance shuts down in the middle', async () => {
   const logged = vi.spyOn(console, 'error').mockImplementation(() => {})
   onTestFinished(() => logged.mockRestore())
@@ -149,7 +146,7 @@ it('each step of a saga runs once, although an instance shuts down in the middle
     const bus = orderEvents(node, async ({ type, orderId }: { type: string; orderId: string }) => {
       await sleep(50)
       done.push(`${orderId} ${type}`)
-      if (type !== 'shipped') bus.emit({ type: steps[steps.indexOf(type) + 1], orderId })
+      if (type !== 'shipped') bus.emit({ type: steps[steps.indexOf(type) + 1]!, orderId })
     })
     buses.set(node.pid, bus)
   }

@@ -1,12 +1,11 @@
 /** The samples of the manual and the examples that keep using a store, and how to see that each works. */
-import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cron } from 'croner'
 import { transformSync } from 'rolldown/utils'
 import * as rx from 'rxjs'
 import { z } from 'zod'
 import { connectStore, updateOnce, whileLeader } from '../../src/raft.ts'
-import { absolute } from './documents.ts'
+import { read } from '../guards/sources.ts'
 import { sampleOf } from './samples.ts'
 
 export interface StoreSample {
@@ -22,7 +21,7 @@ export interface StoreSample {
   readonly isJob?: boolean
 }
 
-const REGISTRY = readFileSync(absolute('examples/service-registry/main.ts'), 'utf8')
+const REGISTRY = read('examples/service-registry/main.ts')
 
 /** Returns the part between blank lines that has the marker. */
 function paragraphOf(code: string, marker: string): string {
@@ -32,9 +31,9 @@ function paragraphOf(code: string, marker: string): string {
 }
 
 const ofReference = (marker: string) =>
-  paragraphOf(sampleOf('docs/reference/store.md', marker), marker)
+  paragraphOf(sampleOf('docs/store/store.md', marker), marker)
 
-export const SCHEDULE_ONCE = sampleOf('docs/how-to/instances.md', 'function onScheduleOnce')
+export const SCHEDULE_ONCE = read('examples/jobs/on-schedule-once.ts')
 
 export const STORE_SAMPLES: Readonly<Record<string, StoreSample>> = {
   'the lease of the reference': {
@@ -51,7 +50,7 @@ export const STORE_SAMPLES: Readonly<Record<string, StoreSample>> = {
     logs: { probe: 'probe', text: 'probe' },
   },
   'the whileLeader of the reference': {
-    code: sampleOf('docs/reference/raft.md', 'whileLeader('),
+    code: sampleOf('docs/store/state-machines.md', 'whileLeader('),
     needsReplica: true,
     isJob: true,
   },
@@ -61,13 +60,13 @@ export const STORE_SAMPLES: Readonly<Record<string, StoreSample>> = {
     isJob: true,
   },
   'the lease of the tutorial': {
-    code: sampleOf('docs/tutorial/first-store.md', '.lease('),
+    code: sampleOf('docs/store/first-store.md', '.lease('),
     needsReplica: true,
     keyOf: (pid) => `online/${pid}`,
     logs: { probe: 'online/probe', text: 'probe' },
   },
   'the singleton of the tutorial': {
-    code: sampleOf('docs/tutorial/first-store.md', '.singleton(').replace(
+    code: sampleOf('docs/store/first-store.md', '.singleton(').replace(
       /console\.log\(.*/,
       'await cleanUp(value, signal)',
     ),
@@ -83,7 +82,7 @@ export const STORE_SAMPLES: Readonly<Record<string, StoreSample>> = {
     logs: { probe: 'services/probe', text: 'services/probe is up' },
   },
   'the stock': {
-    code: `${sampleOf('docs/how-to/shared-state.md', 'function stockOf')}
+    code: `${read('examples/state/stock.ts')}
       const { add } = stockOf(node, [1, 2, 3])
       const order = () => add('lamps', 1, crypto.randomUUID()).then(() => console.log('added'), console.error)
       setInterval(order, 20_000)`,

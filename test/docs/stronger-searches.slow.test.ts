@@ -1,11 +1,10 @@
-/** Follows "Making a search stronger" with the packed package. */
+/** Runs the recipes of `examples/searches` with the packed package. */
 // @module-tag simulation
 import { spawnSync } from 'node:child_process'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { rmSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { absolute } from './documents.ts'
-import { fencesOf } from './fences.ts'
+import { filesBelow } from '../guards/sources.ts'
 import { createPackedProject } from './packed-project.ts'
 
 const cwd = createPackedProject()
@@ -14,8 +13,8 @@ const FORGETS = ['vote(node, { storage }, wishes, { me, quorum }) {', 'vote(node
 
 function run(file: string, ...edits: (readonly [string, string])[]) {
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
-  for (const { body } of fencesOf(readFileSync(absolute('docs/how-to/stronger-searches.md'), 'utf8')))
-    writeFileSync(join(cwd, /^\/\/ (\S+)/.exec(body)![1]!), edits.reduce((code, edit) => code.replace(...edit), body))
+  for (const { path, text } of filesBelow('examples/searches', '.js'))
+    writeFileSync(join(cwd, basename(path)), edits.reduce((code, edit) => code.replace(...edit), text))
   return spawnSync(process.execPath, [file], { cwd, encoding: 'utf8' })
 }
 

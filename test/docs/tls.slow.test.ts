@@ -20,8 +20,8 @@ it('creates, extends and renews a cluster that needs no addon', { timeout: 180_0
     const local = script.replaceAll('npx rx-cluster', `"${process.execPath}" --no-addons "${MAIN}"`)
     return (await promisify(exec)(`set -e\n${local}`, { cwd: folder.path })).stdout
   }
-  const page = readFileSync(absolute('docs/how-to/tls.md'), 'utf8')
-  const fences = fencesOf(page.slice(page.indexOf('## Use certificates')))
+  const page = readFileSync(absolute('docs/running/transports.md'), 'utf8')
+  const fences = fencesOf(page.slice(page.indexOf('## Certificates')))
   const blocks = (kind: string) =>
     fences.filter(({ info }) => info === kind).map(({ body }) => body)
   expect(await run(blocks('sh').join('\n'))).toContain('node 1001: valid until')

@@ -8,7 +8,7 @@ import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
 // The others need several processes: see test/raft/store/tutorial.slow.test.ts and the tests in test/examples.
-const TUTORIALS = documents().filter(({ path }) => /^docs\/tutorial\/(?!first-service|first-store|first-consensus|raft-as-streams)/.test(path))
+const TUTORIALS = documents().filter(({ path }) => /\/(tour|first-simulation)\.md$/.test(path))
 
 it.each(TUTORIALS)('$path prints what it shows', { timeout: 120_000 }, ({ text }) => {
   const code = (language: string) =>

@@ -9,8 +9,8 @@ const read = (path: string) => readFileSync(absolute(path), 'utf8')
 const squeezed = (texts: string[]) => texts.join('\n').replaceAll(/\n+/g, '\n').trim()
 
 it.each([
-  ['tutorial/first-service', ['board/room', 'board/server', 'board/room.test']],
-  ['how-to/browsers', ['browsers/lines']],
+  ['services/first-service', ['board/room', 'board/server', 'board/room.test']],
+  ['services/browsers', ['browsers/lines']],
 ])('docs/%s.md shows the files that are tested', (page, files) => {
   const blocks = fencesOf(read(`docs/${page}.md`)).filter(({ info }) => info === 'typescript')
   expect(squeezed(blocks.map(({ body }) => body))).toBe(squeezed(files.map((file) => read(`examples/${file}.ts`))))

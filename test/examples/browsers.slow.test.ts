@@ -1,4 +1,4 @@
-/** The recipes of docs/how-to/browsers.md, each with the client that its users have. */
+/** The recipes of docs/services/browsers.md, each with the client that its users have. */
 import 'reflect-metadata'
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'

@@ -11,7 +11,7 @@ import { fencesOf } from '../docs/fences.ts'
 
 const Changed = defineTopic({ name: 'changed', value: z.number() })
 const read = (path: string) => readFileSync(absolute(path), 'utf8')
-const page = read('docs/how-to/shared-state.md')
+const page = read('docs/services/shared-state.md')
 const sampleWith = (text: string) => fencesOf(page).find(({ body }) => body.includes(text))!.body
 const followChanges = new Function('node', 'cache', 'Changed', 'listen', sampleWith('listen(node, Changed'))
 const followHeartbeats = new Function('node', 'cache', 'gapEnds', sampleWith('gapEnds(node).subscribe'))
@@ -62,11 +62,6 @@ function runFault(seconds: number, cause: (world: World) => void, { hasHeartbeat
   expect(rows).not.toContain(0)
   return { rows, cache }
 }
-
-it('the manual shows the file', () => {
-  const file = read('examples/services/gap-ends.js')
-  expect(page).toContain(file.slice(file.indexOf('import {')))
-})
 
 it('keeps the cache while nothing fails, also when another instance starts', () => {
   const { rows, cache } = runFault(5, () => {})

@@ -87,7 +87,7 @@ it('a follower of the example skips a conflicting term with one refusal', async 
 })
 
 it('the tutorial quotes the example, and finds Figure 8', () => {
-  const text = read('docs/tutorial/raft-as-streams.md')
+  const text = read('docs/protocols/raft-as-streams.md')
   const blocks = (language: string) => fencesOf(text).filter(({ info }) => info === language).map(({ body }) => body)
   const cwd = createPackedProject(['rxjs', 'io-ts', 'fp-ts'])
   onTestFinished(() => rmSync(cwd, { recursive: true, maxRetries: 5 }))

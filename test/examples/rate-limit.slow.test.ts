@@ -1,4 +1,4 @@
-/** The recipes for rate limits of docs/how-to/shared-state.md. */
+/** The recipes for rate limits of docs/services/shared-state.md. */
 // @module-tag simulation
 import 'reflect-metadata'
 import { Controller, Get } from '@nestjs/common'

@@ -10,7 +10,7 @@ import { createPackedProject } from '../docs/packed-project.ts'
 import { startNode } from '../support/processes.ts'
 
 it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async () => {
-  const fences = fencesOf(readFileSync(absolute('docs/tutorial/first-consensus.md'), 'utf8'))
+  const fences = fencesOf(readFileSync(absolute('docs/protocols/paxos.md'), 'utf8'))
   const blocks = (language: string) => fences.filter(({ info }) => info === language).map(({ body }) => `${body}\n`)
   const [paxos = '', draw = '', explore = '', main = ''] = blocks('js')
   const [drawn, failure, passed] = blocks('text')

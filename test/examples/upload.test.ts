@@ -1,4 +1,4 @@
-/** The recipe for uploads of docs/how-to/services.md. */
+/** The recipe for uploads of docs/services/requests.md. */
 import { expect, it, onTestFinished } from 'vitest'
 import { acceptUploads, uploaderOf } from '../../examples/services/upload.ts'
 import { createNode } from '../../src/index.ts'

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { ROOT, filesBelow } from './sources.ts'
 import { DEFAULT_LIMITS, IDLE_MS } from '../../src/common/model/limits.ts'
 import { ERROR_CODES } from '../../src/common/model/cluster-error.ts'
-import { anchorsOf, documents, linksOf, withoutFences } from '../docs/documents.ts'
+import { anchorsOf, documents, linksOf, manual, withoutFences } from '../docs/documents.ts'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
@@ -50,6 +50,23 @@ describe.each(DOCUMENTS)('$path', (document) => {
 })
 
 describe('the manual', () => {
+  it('has at most 55,000 words', () => {
+    expect(manual().flatMap(({ text }) => text.match(/\S+/g) ?? []).length).toBeLessThanOrEqual(55_000)
+  })
+
+  it('has the pages and headings that messages, docstrings and examples name', () => {
+    const files = ['src', 'examples', 'tools'].flatMap((folder) => filesBelow(folder, ''))
+    const named = files
+      .filter(({ path }) => !path.endsWith('upgrade/samples.js'))
+      .flatMap(({ text }) => text.match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? [])
+    expect(named).toContain('docs/start/essentials.md#await-a-call')
+    const broken = named.filter((link) => {
+      const [path = '', anchor] = link.split('#')
+      return !existsSync(join(ROOT, path)) || (anchor !== undefined && !anchorsOf(read(path)).has(anchor))
+    })
+    expect(broken).toEqual([])
+  })
+
   it('has no indented samples, which are neither highlighted nor compiled: fence them', () => {
     const pages = DOCUMENTS.filter(({ path }) => /^docs\/(?!marbles\/)/.test(path))
     const indented = pages.flatMap(({ path, text }) =>
@@ -74,10 +91,10 @@ describe('the manual', () => {
   })
 })
 
-describe('the architecture, the decisions and the notes beside the code', () => {
+describe('the decisions and the notes beside the code', () => {
   const paths = [...DECISIONS, ...NOTES].map(({ path }) => path)
 
-  it.each(['docs/explanation/architecture.md', ...paths])('%s names only source files and folders that exist', (page) => {
+  it.each(paths)('%s names only source files and folders that exist', (page) => {
     const named = read(page).match(/(?<=`)([\w/-]+\.ts|\w+\/[\w/-]+(\/|\.md))(?=`)/g) ?? []
     const tops = ['', page === 'src/raft/README.md' ? 'src/raft/replication' : 'src']
     expect(named.filter((path) => !tops.some((top) => existsSync(join(ROOT, top, path))))).toEqual([])
@@ -119,9 +136,9 @@ describe('docs/reference/config.md', () => {
   })
 })
 
-describe('docs/explanation/guarantees.md', () => {
+describe('docs/protocols/node.md', () => {
   it('lists every reason of a dead letter', () => {
-    const [, section = ''] = read('docs/explanation/guarantees.md').split(
+    const [, section = ''] = read('docs/protocols/node.md').split(
       '## Reasons of a dead letter',
     )
     const [table = ''] = section.split('\n## ')
@@ -131,9 +148,9 @@ describe('docs/explanation/guarantees.md', () => {
   })
 })
 
-describe('docs/reference/events.md', () => {
+describe('docs/reference/metrics.md', () => {
   it('lists every event', () => {
-    const [, section = ''] = read('docs/reference/events.md').split('## Node events')
+    const [, section = ''] = read('docs/reference/metrics.md').split('## Node events')
     const [table = ''] = section.split('\n## ')
     const events = [...read('src/common/model/node-event.ts').matchAll(/type: '([a-z-]+)'/g)]
     expect(namesOf(table)).toEqual(events.map(([, name]) => name))

@@ -41,9 +41,10 @@ describe('examples/README.md', () => {
   })
 })
 
-const PAGES = documents().filter(({ path }) =>
-  /^(README|docs\/tutorial\/.*|docs\/how-to\/(browsers|write-a-transport))\.md$/.test(path),
+const TUTORIALS = documents().filter(({ path }) =>
+  /^README\.md$|\/(tour|paxos|raft-as-streams|first-\w+)\.md$/.test(path),
 )
+const PAGES = [...TUTORIALS, ...documents().filter(({ path }) => /\/(browsers|write-a-transport)\.md$/.test(path))]
 
 it.each(PAGES)('the code of $path is formatted like the source', async ({ path, text }) => {
   const options = { ...JSON.parse(read('package.json')).prettier, parser: 'typescript' }
@@ -64,7 +65,7 @@ const NOT_PORTABLE = {
   'an option or a slash after mkdir': /mkdir \S*[/-]/,
 }
 
-it.each(PAGES.filter(({ path }) => !path.includes('how-to')))('the commands of $path work in every shell', ({ text }) => {
+it.each(TUTORIALS)('the commands of $path work in every shell', ({ text }) => {
   const fenced = fencesOf(text).flatMap(({ info, body }) => (info === 'sh' ? body.split('\n') : []))
   const prose = text.replaceAll(/^```[^]*?^```/gm, '')
   const inline = prose.match(/(?<=`)(?:\w+=\S+ )?(?:node|npm|npx|cp|kill|rm|mkdir) [^`\n]+(?=`)/g) ?? []

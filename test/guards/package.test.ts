@@ -22,7 +22,7 @@ const MANIFEST = JSON.parse(read('package.json')) as Manifest & Readonly<Record<
 const LOCK = JSON.parse(read('package-lock.json')) as Lock
 /** What package.json and the lockfile's own entry both say. */
 const SHARED_FIELDS = ['name', 'version', 'engines', 'dependencies', 'devDependencies'] as const
-const PACKED_FOLDERS = ['docs/', 'examples/README.md', 'examples/board/', 'examples/browsers/', 'examples/consensus/election.ts', 'examples/deploy/', 'examples/raft', 'examples/services/', 'examples/transport/', 'marbles/']
+const PACKED_FOLDERS = ['docs/', 'examples/README.md', 'examples/board/', 'examples/browsers/', 'examples/consensus/election.ts', 'examples/consensus/rounds.ts', 'examples/deploy/', 'examples/jobs/', 'examples/raft', 'examples/searches/', 'examples/services/', 'examples/state/', 'examples/transport/', 'marbles/']
 const PACKED_FILES =
   /^(?:LICENSE|(?:README|CHANGELOG|CONTRIBUTING|SECURITY)\.md|(?:package|config\.schema)\.json)$/
 /** Homes and workplaces at the beginning of a path, and hosts of registries. */

@@ -1,4 +1,4 @@
-/** The table of liveness in docs/reference/node.md, on real sockets. `lost-hosts` has the exact times. */
+/** The table of liveness in docs/protocols/node.md, on real sockets. `lost-hosts` has the exact times. */
 import { firstValueFrom, interval, takeUntil } from 'rxjs'
 import { expect, it } from 'vitest'
 import { freePorts } from '../../tools/harness/ports.js'

@@ -87,12 +87,14 @@ describe('metricsText', () => {
     ]
     world.end()
     const path = new URL('../../docs/reference/metrics.md', import.meta.url)
-    const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `(rx_cluster_\w+)` \|/gm)]
+    const tables = readFileSync(path, 'utf8').match(/^\| Metrics \|.*\n(?:\|.*\n)+/gm) ?? []
+    const cells = tables.join('').match(/^\| `[^|]+/gm) ?? []
+    const names = cells.join('').match(/\w+/g)?.map((name) => `rx_cluster_${name}`) ?? []
     // The page states this rule, in place of a type for each metric.
     const typeOf = (name = '') => (name.endsWith('_total') ? 'counter' : name.endsWith('_duration_seconds') ? 'histogram' : 'gauge')
     expect(types).toHaveLength(NODE_METRICS.length + CALL_METRICS.length + FLOW_METRICS.length + REPLICA_METRICS.length + STORE_CALL_METRICS.length + TALLY_METRICS.length + PEER_METRICS.length)
-    expect(rows.map(([, name]) => [name, typeOf(name)])).toEqual(
-      types.map(([, name, type]) => [name, type]),
+    expect(names.map((name) => `${name} ${typeOf(name)}`).toSorted()).toEqual(
+      types.map(([, name, type]) => `${name} ${type}`).toSorted(),
     )
   })
 })

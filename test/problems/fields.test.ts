@@ -58,7 +58,7 @@ it('lists every type in the table of the manual', () => {
   const literal = [...rules.matchAll(/(?:\btype(?::| =) |found\()'([\w-]+)'|^  '?([\w-]+)'?: \{ tone/gm)].map(([, type, tally]) => type ?? tally)
   const ofCalls = new Set(['failing', 'slow', 'waiting', 'stuck'])
   const types = [...literal.map((one) => (ofCalls.has(one!) ? `calls-${one}`.replace('stuck', 'slow') : one)), ...REPLICA_STATES, ...REPLICA_WARNINGS]
-  const rows = read('docs/how-to/dashboard.md').match(/^\| `.*?\|/gm)?.join('')
+  const rows = read('docs/operating/monitoring.md').match(/^\| `.*?\|/gm)?.join('')
   expect(literal.length).toBeGreaterThan(30)
   expect(types.filter((type) => type !== 'current' && !rows?.includes(`\`${type}\``))).toEqual([])
 })

@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/how-to/deployment.md as they stand, in an empty folder, on loopback.
+ * Runs the commands of docs/running/deployment.md as they stand, in an empty folder, on loopback.
  * Then applies the Kubernetes recipes to an API server, if there is one.
  */
 import { mkdtempSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const USAGE = `usage: npm run check:deployment
 
 Makes a cluster of five nodes with keys, restarts it, adds a sixth node and stops it, with the
-commands of docs/how-to/deployment.md. It needs Linux, bash and curl, and half a minute.
+commands of docs/running/deployment.md. It needs Linux, bash and curl, and half a minute.
 
 If kube-apiserver, etcd and kubectl are on the PATH, it also applies the Kubernetes recipes to a
 namespace of the level "restricted". conda-forge has them as kubernetes-server, etcd and
@@ -23,7 +23,7 @@ if (process.argv.includes('--help')) {
   console.log(USAGE)
   process.exit(0)
 }
-const text = readFileSync(join(ROOT, 'docs/how-to/deployment.md'), 'utf8')
+const text = readFileSync(join(ROOT, 'docs/running/deployment.md'), 'utf8')
 const blocks = [...text.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) => block)
 const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-deployment-'))
 const programs = join(folder, 'node_modules/.bin')

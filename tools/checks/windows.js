@@ -99,7 +99,7 @@ async function install({ execute, directory }, wine) {
 async function compileElection({ execute }, cwd) {
   mkdirSync(cwd)
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
-  const pages = ['README.md', 'docs/how-to/break-the-election.md'].map((page) => readFileSync(join(ROOT, page), 'utf8'))
+  const pages = ['README.md', 'docs/protocols/paxos.md'].map((page) => readFileSync(join(ROOT, page), 'utf8'))
   const blocks = pages.join('').matchAll(/^```(typescript|json)\n(?:\/\/ (\S+)\n)?([^]*?)^```/gm)
   for (const [, language, name = 'search.ts', code = ''] of blocks) writeFileSync(join(cwd, language === 'json' ? 'config.json' : name), code)
   const tsc = join(ROOT, 'node_modules/typescript/bin/tsc')

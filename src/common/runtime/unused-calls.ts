@@ -5,7 +5,7 @@
 import { simulation } from '../ports/stand-ins.ts'
 import { idleTimeout, systemEnvironment } from './system.ts'
 
-const PAGE = 'docs/how-to/async-code.md'
+const PAGE = 'docs/start/essentials.md#await-a-call'
 /**
  * How long an awaited call may stay unsubscribed before the warning. A middleware or an async
  * factory usually passes it on much sooner.

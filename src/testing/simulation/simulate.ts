@@ -25,7 +25,7 @@ const A_BODY: Rule = {
  *
  * `simulate` is synchronous. While it runs, RxJS's time, `Date`, `performance.now` and
  * `Math.random` are virtual. Anything that would make the next run differ (a Promise, a
- * `setTimeout`, `randomUUID`) is an error; docs/reference/simulation.md describes these cases.
+ * `setTimeout`, `randomUUID`) is an error; docs/testing/simulator.md describes these cases.
  *
  * ```ts
  * simulate({ seed: 7, peers: 3, protocol: elect, network: '-- 2s (partition 1|2,3) 5s (heal)' },

@@ -22,7 +22,7 @@ export interface Local {
   random(): number
   /** Values that survive every fault, for protocols that do not need files. */
   readonly storage: Map<string, unknown>
-  /** The process's folder on a simulated disk. See docs/reference/simulation.md for disk faults. */
+  /** The process's folder on a simulated disk. See docs/testing/simulator.md for disk faults. */
   readonly disk: Files
 }
 

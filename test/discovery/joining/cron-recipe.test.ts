@@ -1,5 +1,4 @@
-/** The cron recipe of the manual, as it stands there. */
-import { readFileSync } from 'node:fs'
+/** The recipe `onSchedule`, on real time. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cron } from 'croner'
 import { firstValueFrom } from 'rxjs'
@@ -11,8 +10,7 @@ import {
   listen,
   memoryTransport,
 } from '../../../src/index.ts'
-import { removeBlocks, writeBlocks } from '../../docs/code-blocks.ts'
-import { absolute } from '../../docs/documents.ts'
+import { onSchedule } from '../../../examples/jobs/on-schedule.ts'
 
 const LastRun = defineTopic({
   name: 'last-run',
@@ -21,13 +19,7 @@ const LastRun = defineTopic({
 })
 
 it('lets the next owner make up for missed ticks once, and repeats none that has run', async () => {
-  const blocks = writeBlocks(
-    readFileSync(absolute('docs/how-to/instances.md'), 'utf8'),
-    'cron-recipe',
-  )
-  onTestFinished(() => (removeBlocks('cron-recipe'), void vi.useRealTimers()))
-  const { file } = blocks.find((block) => readFileSync(block.file, 'utf8').includes('onSchedule'))!
-  const { onSchedule } = await import(/* @vite-ignore */ file)
+  onTestFinished(() => void vi.useRealTimers())
   const network = new MemoryNetwork()
   const runs: string[] = []
   async function start(name: string) {

@@ -17,7 +17,7 @@ const units = new Map<number, ChildProcess>()
 let cwd: string
 
 function blocks(page: string, language: string) {
-  return fencesOf(textOf(`how-to/${page}`))
+  return fencesOf(textOf(`store/${page}`))
     .filter(({ info }) => info === language)
     .map(({ body }) => body.trim())
 }
@@ -64,7 +64,7 @@ const config = () => join(cwd, 'cluster.json')
 const store = (words: string, ...args: string[]) => commandHere('store', ...words.split(' '), config(), ...args)
 
 describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180_000 }, () => {
-  const machines = blocks('upgrade-a-state-machine', 'js')
+  const machines = blocks('state-machines#Upgrading a state machine', 'js')
   beforeAll(async () => {
     cwd = createPackedProject()
     copyFileSync(absolute('test/examples/deploy/orders.mjs'), join(cwd, 'orders.mjs'))
@@ -79,10 +79,10 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
   })
 
   it('upgrades a state machine', async () => {
-    const [allButOne, last] = blocks('upgrade-a-state-machine', 'sh')
+    const [allButOne, last] = blocks('state-machines#Upgrading a state machine', 'sh')
     expect(await call(1, 'book', -5)).toBe(-5)
     writeFileSync(join(cwd, 'machine.mjs'), machines[1]!)
-    expect(await run(allButOne)).toContain(blocks('upgrade-a-state-machine', 'text')[0])
+    expect(await run(allButOne)).toContain(blocks('state-machines#Upgrading a state machine', 'text')[0])
     expect(await call(1, 'book', -5)).toBe(-10)
     await run(last)
     const replicas = async () =>
@@ -109,7 +109,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
   })
 
   it('replaces a disk, and meanwhile refuses a removal that would lose the majority', async () => {
-    const [wipe, replace] = blocks('repair-a-group#Replacing a disk', 'sh')
+    const [wipe, replace] = blocks('backup#Replacing a disk', 'sh')
     await run(wipe)
     await expect.poll(() => call(3, 'state'), PATIENT).toBe('excluded')
     const status = async () => {
@@ -118,7 +118,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
     }
     await expect
       .poll(status, PATIENT)
-      .toMatch(new RegExp(`^1 [^]*${blocks('repair-a-group#Replacing a disk', 'text')[0]}`))
+      .toMatch(new RegExp(`^1 [^]*${blocks('backup#Replacing a disk', 'text')[0]}`))
     expect(await store('member remove', '2', '--timeout', '60000')).toMatchObject({
       code: 1,
       err: expect.stringMatching(/nothing was changed: .* lose its majority.* 3 first/),
@@ -138,7 +138,7 @@ describe.runIf(process.platform === 'linux')('operating a group', { timeout: 180
         await new Promise((resolve) => setTimeout(resolve, 100))
       }
     }
-    const moved = run(blocks('repair-a-group#Moving to new machines', 'sh').join('\n'))
+    const moved = run(blocks('backup#Moving to new machines', 'sh').join('\n'))
     const [status] = await Promise.all([moved.finally(() => (move.isDone = true)), write()])
     expect(status.match(/(?<=^ +)\d/gm)).toEqual(['2', '3', '4'])
     expect(await call(4, 'count')).toBe(count + 1)

@@ -1,4 +1,4 @@
-/** The application of the how-to pages: a store and a ledger, which the test calls over IPC. */
+/** The application of the pages about repairs and upgrades: a store and a ledger, which the test calls over IPC. */
 import { createNode, health } from 'rx-cluster'
 import { fileStorage, openReplica, openStore } from 'rx-cluster/raft'
 import { NEVER, firstValueFrom, takeUntil } from 'rxjs'

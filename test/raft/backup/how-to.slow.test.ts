@@ -47,10 +47,11 @@ async function kill(...pids: number[]) {
     if (running.get(pid)?.kill('SIGKILL')) await once(running.get(pid)!, 'exit')
 }
 
-const LOST_MAJORITY = 'repair-a-group#Recovering from a lost majority'
+const LOST_MAJORITY = 'backup#Recovering from a lost majority'
 
 function blocksOf(page: string, language: string) {
-  const text = textOf(`how-to/${page}`)
+  // The sections about backups end where those about repairs begin.
+  const [text = ''] = textOf(`store/${page}`).split('\n## Replacing a disk')
   return [...text.matchAll(/```(\w*)\n(.*?)```/gs)]
     .filter(([, info]) => info === language)
     .map((match) => match[2]!)

@@ -55,7 +55,7 @@ it(
 )
 
 it("the reference's sample sees its write, and exits with 0", async () => {
-  const fences = fencesOf(readFileSync(absolute('docs/reference/store.md'), 'utf8'))
+  const fences = fencesOf(readFileSync(absolute('docs/store/store.md'), 'utf8'))
   const apps = await startAll(fences.find(({ body }) => body.includes('openStore('))!.body)
   await Promise.all(apps.map((app) => printing([app], 'lamps')))
   const get = 'node_modules/rx-cluster/dist/cli/main.js store get cluster.json lamps --group stock'
@@ -79,7 +79,7 @@ it(
 )
 
 it("the reference's sample watches on after it has missed the history", async () => {
-  const fences = fencesOf(readFileSync(absolute('docs/reference/store.md'), 'utf8'))
+  const fences = fencesOf(readFileSync(absolute('docs/store/store.md'), 'utf8'))
   const sample = fences.find(({ body }) => body.includes('openStore('))!.body
   const apps = await startAll(`${sample.replace('storage:', 'snapshotBytes: 65_536, storage:')}
     import { firstValueFrom } from 'rxjs'

@@ -1,5 +1,5 @@
 /**
- * What docs/explanation/guarantees.md promises, under everything that happens to processes, lines, addresses
+ * What docs/protocols/node.md promises, under everything that happens to processes, lines, addresses
  * and peers: all of it as commands, so that `explore` shrinks them.
  */
 import { Subject } from 'rxjs'

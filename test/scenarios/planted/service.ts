@@ -1,10 +1,10 @@
-/** What the async services share: the settings of the how-to, and a retry loop. */
+/** What the async services share: the settings of the manual, and a retry loop. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Scenario } from '../../../src/testing.ts'
 
 export const SETTINGS = { async: true, untilMs: 10_000 } satisfies Partial<Scenario>
 
-/** Returns a time for a command, as the how-to draws it. */
+/** Returns a time for a command, as the manual draws it. */
 export const someTime = (random: () => number): number => 100 + random() * 5_000
 
 export async function retrying<T>(work: () => Promise<T>): Promise<T> {

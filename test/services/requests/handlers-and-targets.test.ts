@@ -137,7 +137,7 @@ const IN_MANUAL = [
 ]
 
 it('the manual has the main rows of the same table', async () => {
-  const path = new URL('../../../docs/reference/streams.md', import.meta.url)
+  const path = new URL('../../../docs/services/requests.md', import.meta.url)
   const rows = ROWS.filter(({ text }) => IN_MANUAL.includes(text))
   expect(rows).toHaveLength(IN_MANUAL.length)
   const lines = rows.map(({ text, byPid, others = 'the same' }) => `| ${text} | ${byPid} | ${others} |\n`)

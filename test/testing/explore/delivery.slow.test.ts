@@ -1,5 +1,5 @@
 /**
- * The promises of docs/explanation/guarantees.md under some seeds. More:
+ * The promises of docs/protocols/node.md under some seeds. More:
  * `npm run -s bench -- explore --scenario delivery --seeds 10000`.
  */
 // @module-tag simulation

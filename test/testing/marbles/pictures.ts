@@ -26,7 +26,7 @@ The [legend](../${PICTURES}README.md) explains the symbols.
 `
 const LEGEND = `# Marble diagrams
 
-These diagrams are generated from the [marble tests](../reference/marbles.md) by
+These diagrams are generated from the [marble tests](../testing/marbles.md#marble-files) by
 \`npm run marbles -- --svg\`. Time runs from left to right, in milliseconds. In the repository,
 [marbles/](../../marbles/) has a gallery with the diagram of every test.
 
@@ -118,7 +118,7 @@ function picturesOf(
   })
 }
 
-/** The pictures of `docs/reference/operators.md`. */
+/** The pictures of `docs/protocols/operators.md`. */
 function docstringPictures(): readonly Page[] {
   return docstringTests().map(({ name, test }) => {
     return { path: `${PICTURES}docstrings/${name}.svg`, text: textOf(test) }

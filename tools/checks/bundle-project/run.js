@@ -20,7 +20,7 @@ export const bundleProject = {
  * @param {string} cwd
  */
 async function run({ execute, directory }, cwd) {
-  const page = readFileSync(join(cwd, 'node_modules/rx-cluster/docs/how-to/deployment.md'), 'utf8')
+  const page = readFileSync(join(cwd, 'node_modules/rx-cluster/docs/running/deployment.md'), 'utf8')
   const [, banner] = /--banner:js="(.*)"/.exec(page) ?? []
   const bundle = async (/** @type {string} */ name, /** @type {string[]} */ ...flags) => {
     const file = join(directory, 'bundles', name)

@@ -65,8 +65,7 @@ async function run({ execute, start }, cwd) {
 /** @type {(cwd: string) => Promise<void>} */
 async function writeProject(cwd) {
   mkdirSync(join(cwd, 'src'))
-  const pages = ['how-to', 'reference'].map((folder) => join(cwd, 'node_modules/rx-cluster/docs', folder, 'nestjs.md'))
-  const guide = pages.map((page) => readFileSync(page, 'utf8')).join('')
+  const guide = readFileSync(join(cwd, 'node_modules/rx-cluster/docs/integrations/nestjs.md'), 'utf8')
   for (const [, path, code] of guide.matchAll(/^```\w+\n\/\/ (\S+)\n([^]*?)^```/gm)) {
     writeFileSync(join(cwd, path), code)
   }

@@ -9,7 +9,7 @@ import { StepFailure } from '../steps.js'
  * @param {string} cwd a project in which the package is installed
  */
 export async function runStoreProject({ execute, start }, cwd) {
-  const page = readFileSync(join(cwd, 'node_modules/rx-cluster/docs/reference/store.md'), 'utf8')
+  const page = readFileSync(join(cwd, 'node_modules/rx-cluster/docs/store/store.md'), 'utf8')
   const blocks = [...page.matchAll(/^```[jt]s.*\n([^]*?)^```/gm)].map(([, code]) => code)
   const sample = blocks.find((code) => code.includes('openStore('))
   if (sample === undefined) throw new StepFailure('store.md has no sample with openStore')

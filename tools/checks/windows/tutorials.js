@@ -12,7 +12,7 @@ function blocksOf(/** @type {string} */ page, /** @type {string} */ language) {
 }
 
 export async function quickStart() {
-  const [hello = ''] = blocksOf('docs/explanation/guarantees.md', 'js')
+  const [hello = ''] = blocksOf('docs/protocols/node.md', 'js')
   writeFileSync('hello.mjs', hello)
   const [one, two] = [startNode('hello.mjs', '1'), startNode('hello.mjs', '2')]
   await Promise.all([printing(one, 'from 2 { beat: 1 }'), printing(two, 'from 1 { beat: 1 }')])
@@ -26,7 +26,7 @@ export async function quickStart() {
 }
 
 export async function storeTutorial() {
-  const page = 'docs/tutorial/first-store.md'
+  const page = 'docs/store/first-store.md'
   for (const block of blocksOf(page, 'sh')) await outputOf(startLine(block.trim()))
   writeFileSync('app.mjs', blocksOf(page, 'js').join('\n'))
   const apps = ['1', '2', '3'].map((pid) => startNode('app.mjs', pid))
@@ -40,7 +40,7 @@ export async function storeTutorial() {
 }
 
 export async function paxosTutorial() {
-  const page = 'docs/tutorial/first-consensus.md'
+  const page = 'docs/protocols/paxos.md'
   enter('paxos')
   const [paxos = '', draw = '', explore = '', main = ''] = blocksOf(page, 'js')
   for (const [name, text] of Object.entries({ paxos, draw, explore, main })) writeFileSync(`${name}.mjs`, text)

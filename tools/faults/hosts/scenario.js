@@ -19,7 +19,7 @@ const KINDS = ['drop', 'one-way', 'loss', 'address', 'replace']
 /** Long enough for every link to go down. */
 const FAULT_MS = { drop: 13_000, 'one-way': 21_000, loss: 10_000, address: 0 }
 const POLL_MS = 50
-/** The times of docs/reference/node.md, in milliseconds, with a second for a busy machine. */
+/** The times of docs/protocols/node.md, in milliseconds, with a second for a busy machine. */
 const LIMITS = { unresponsive: [0, 7_000], down: [8_500, 11_000], reached: [0, 2_000] }
 /** A link with 2 % loss makes progress. A deaf host sends heartbeats until it gives up itself. */
 const DOWN_LIMITS = { loss: [0, 0], 'one-way': [8_500, 21_000] }

@@ -1,5 +1,5 @@
 /**
- * The keys of running nodes are replaced, by the steps of docs/how-to/keys.md, while messages flow.
+ * The keys of running nodes are replaced, by the steps of docs/running/transports.md, while messages flow.
  * Then a peer is removed and added again.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -101,7 +101,7 @@ class Rotation {
     await keygen('--cluster', this.#config, '--dir', this.#directory, '--write')
   }
 
-  /** Follows the steps of "Rotation" in docs/how-to/keys.md. */
+  /** Follows the steps of "Rotating a key" in docs/running/transports.md. */
   async #rotate(pid, count) {
     const file = join(this.#directory, `node-${pid}.${count}.key`)
     const newKey = await keygen('--out', file)

@@ -42,7 +42,7 @@ export function createProject(folder) {
 
 /** @param {string} page @returns {string[]} its blocks of JavaScript */
 function codeOf(page) {
-  const text = readFileSync(inPackage(`docs/how-to/${page}`), 'utf8')
+  const text = readFileSync(inPackage(`docs/${page}`), 'utf8')
   return [...text.matchAll(/^```(?:js|javascript)\b.*\n([^]*?)^```/gm)].map(([, code = '']) => code)
 }
 
@@ -64,7 +64,7 @@ function recipe(name) {
   return {
     promises: { tellsGaps: true },
     async build(folder) {
-      const code = codeOf('deployment.md').find((one) => one.includes('EventSource'))
+      const code = codeOf('running/deployment.md').find((one) => one.includes('EventSource'))
       writePage(
         folder,
         `const show = ({ msg }) => report('heard', msg.id)
@@ -134,7 +134,7 @@ const sse = {
 const socketIo = {
   promises: {},
   async build(folder) {
-    for (const code of codeOf('socket-io.md')) {
+    for (const code of codeOf('integrations/socket-io.md')) {
       const name = /^\/\/ (\w+\.cjs)/.exec(code)?.[1]
       if (name !== undefined) writeFileSync(join(folder, name), code)
     }

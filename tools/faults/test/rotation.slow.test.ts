@@ -1,4 +1,4 @@
-/** The steps of "Rotation" in docs/how-to/keys.md, between real processes. */
+/** The steps of "Rotating a key" in docs/running/transports.md, between real processes. */
 import { expect, it } from 'vitest'
 import { runFaults } from './run.ts'
 

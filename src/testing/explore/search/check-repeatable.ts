@@ -35,7 +35,7 @@ export function* rememberRun(scenario: Scenario, seed: number): Runs<(when: stri
           'fake(name, create). Import every module before the search.',
       ...suspectPackages.advice(),
       'A package may also keep a queue in its module, as Bluebird does: see the table in ' +
-        'docs/reference/async-simulation.md#packages.',
+        'docs/testing/async-code.md#packages.',
     ]
     throw new ClusterError('NONDETERMINISTIC', lines.join('\n'))
   }

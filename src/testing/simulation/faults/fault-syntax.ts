@@ -50,7 +50,7 @@ const OFFSET = /^([+-]\d+(?:\.\d+)?)ms$/
 
 /**
  * Parses one fault, such as `partition 1,2|3`, `drop 30% 1>2` or `crash 3`. See
- * docs/reference/simulation.md for the full list.
+ * docs/testing/simulator.md for the full list.
  *
  * @returns two faults if a condition applies in both directions (`drop 30% 1-2`), otherwise one
  * @throws ClusterError `FAULT_INVALID` if the text is not a fault. The message lists the valid

@@ -26,7 +26,7 @@ import {
   withNats,
 } from './servers.ts'
 
-const fences = fencesOf(readFileSync(absolute('docs/how-to/nats.md'), 'utf8'))
+const fences = fencesOf(readFileSync(absolute('docs/running/nats.md'), 'utf8'))
 const blocks = (kind: string) => fences.filter(({ info }) => info === kind).map(({ body }) => body)
 
 withNats('the NATS guide', () => {

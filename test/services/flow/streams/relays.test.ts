@@ -44,7 +44,7 @@ describe('a relayed stream with a paused reader', () => {
       world.run(1_000)
       expect(seen.end).toBe('REMOTE_ERROR BUFFER_FULL')
       expect(seen.error?.message).toContain(advice)
-      expect(seen.error?.message).toContain('docs/how-to/relay-streams.md')
+      expect(seen.error?.message).toContain('docs/services/requests.md')
     }),
   )
 })

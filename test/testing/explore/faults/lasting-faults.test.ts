@@ -45,7 +45,7 @@ describe('staysDown', () => {
   })
 
   it("is respected by the manual's check that every node gets every value", () => {
-    const { body } = fencesOf(readFileSync('docs/how-to/exploring.md', 'utf8')).find((one) => one.body.includes('haveAll'))!
+    const { body } = fencesOf(readFileSync('docs/testing/searches.md', 'utf8')).find((one) => one.body.includes('haveAll'))!
     const scenario: Scenario = { ...idle, protocol: ({ pid }) => (pid < 3 ? rx.of('a') : rx.NEVER), checks: new Function(`${body}\nreturn checks`)() }
     expect(() => replay('seed 1; peers 3; until 200; healed 9', scenario)).toThrow('every value')
     expect(replay('seed 1; peers 3; until 200; healed 9; down 3', scenario).violation).toBeUndefined()

@@ -119,7 +119,7 @@ describe('a simulation refuses on every run', () => {
     }
   })
 
-  /** Every function of the list in docs/reference/simulation.md, whatever its arguments. */
+  /** Every function of the list in docs/testing/simulator.md, whatever its arguments. */
   const documented: readonly (readonly [string, object, readonly string[]])[] = [
     ['crypto', crypto, DOCUMENTED_CRYPTO],
     ['process', process, DOCUMENTED_PROCESS],

@@ -3,7 +3,7 @@ import { Observable, type Subscriber } from 'rxjs'
 import type { OpenValve } from './valve.ts'
 
 const RELAYS = new WeakMap<object, () => OpenValve | undefined>()
-const PAGE = 'docs/how-to/relay-streams.md'
+const PAGE = 'docs/services/requests.md#relay-a-stream-through-a-gateway'
 
 /**
  * The private fields that link an RxJS 7 subscription to its downstream subscriber and its parents.

@@ -1,0 +1,117 @@
+/** The recipe for a durable work queue, on three members of a store and two instances. */
+// @module-tag simulation
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, it } from 'vitest'
+import { worker, workQueue } from '../../examples/jobs/work-queue.ts'
+import type { ClusterNode } from '../../src/index.ts'
+import { type Store, connectStore, openStore } from '../../src/raft.ts'
+import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts'
+import { collectWarnings } from '../api/kit.ts'
+import { upTo } from '../services/flow/cluster.ts'
+
+const GROUP = { group: 'store', members: [1, 2, 3] }
+
+interface Queue {
+  readonly world: AsyncWorld
+  /** The id of each attempt that has started, and of each that has finished. */
+  readonly started: string[]
+  readonly done: string[]
+  /** Adds tasks at member 1. A task with the text `poison` fails. */
+  add(ids: readonly string[], text?: string): Promise<unknown>
+  keys(prefix: string): Promise<string[]>
+  store(): Store
+}
+
+/** Members 2 and 3 offer to dispatch, and nodes 4 and 5 are the workers. */
+async function withQueue(body: (queue: Queue) => Promise<void>): Promise<void> {
+  collectWarnings()
+  const [started, done]: [string[], string[]] = [[], []]
+  const stores = new Map<number, Store>()
+  async function protocol(node: ClusterNode, local: Parameters<typeof simStorage>[0]) {
+    const isMember = GROUP.members.includes(node.pid)
+    const store = isMember ? openStore(node, { ...GROUP, storage: simStorage(local) }) : connectStore(node, GROUP)
+    stores.set(node.pid, store)
+    if (node.pid === 2 || node.pid === 3) workQueue(node, store).dispatcher.subscribe()
+    if (isMember) return
+    worker(node, async ({ text }, { id, signal }) => {
+      started.push(id)
+      await sleep(500, undefined, { signal })
+      if (text === 'poison') throw Object.assign(new Error('no such address'), { code: 'BOUNCED' })
+      done.push(id)
+    }).subscribe()
+  }
+  await simulateAsync({ peers: 5, connected: true, protocol }, async (world) => {
+    const store = () => stores.get(1)!
+    await body({
+      world,
+      started,
+      done,
+      store,
+      add: (ids, text = 'hello') =>
+        world.as(1, (node) => {
+          const { add } = workQueue(node, store())
+          return Promise.all(ids.map((id) => add(id, { to: 'ann', text })))
+        }),
+      keys: (prefix) => world.as(1, async () => (await store().list(prefix)).map(({ key }) => key)),
+    })
+  })
+}
+
+const IDS = upTo(100).map(String).toSorted()
+
+it('runs each task once without a fault, also if it was added twice', () =>
+  withQueue(async ({ world, add, done, keys }) => {
+    await add([...IDS, ...IDS])
+    await world.sleep(10_000)
+    expect([done.toSorted(), await keys('')]).toEqual([IDS, []])
+  }))
+
+it('keeps the tasks while no worker runs, without using up their attempts', () =>
+  withQueue(async ({ world, add, done, keys }) => {
+    world.inject('crash 4; crash 5')
+    await world.sleep(6_000)
+    await add(IDS)
+    await world.sleep(600_000)
+    expect(await keys('tasks/')).toHaveLength(IDS.length)
+    world.restart(4)
+    await world.sleep(30_000)
+    expect([done.toSorted(), await keys('')]).toEqual([IDS, []])
+  }))
+
+it.each([
+  ['a worker crashes', 'crash 4', 'restart 4'],
+  ['the dispatcher crashes', 'crash 2; crash 3', 'restart 2; restart 3'],
+  ['the dispatcher stalls', 'pause 2; pause 3', 'resume 2; resume 3'],
+  ['the workers are cut off', 'partition 1,2,3|4,5', 'heal'],
+  ['all lose power', [1, 2, 3, 4, 5].map((pid) => `power-off ${pid}`).join('; '), [1, 2, 3, 4, 5].map((pid) => `restart ${pid}`).join('; ')],
+])('loses no task if %s', (_, fault, end) =>
+  withQueue(async ({ world, add, done, keys }) => {
+    await add(IDS)
+    await world.sleep(1_200)
+    expect(done.length).toBeGreaterThan(0)
+    expect(done.length).toBeLessThan(IDS.length)
+    world.inject(fault)
+    await world.sleep(30_000)
+    world.inject(end)
+    await world.sleep(90_000)
+    expect([[...new Set(done)].toSorted(), await keys('')]).toEqual([IDS, []])
+  }))
+
+it('sets a task aside after five attempts, and runs the others meanwhile', () =>
+  withQueue(async ({ world, add, started, done, keys, store }) => {
+    await add(['bad'], 'poison')
+    await add(IDS)
+    await world.sleep(30_000)
+    expect(started.filter((id) => id === 'bad')).toHaveLength(5)
+    expect([done.toSorted(), await keys('')]).toEqual([IDS, ['failed-tasks/bad']])
+    const failure = await world.as(1, async () => store().get('failed-tasks/bad'))
+    expect(failure?.value).toEqual({ task: { to: 'ann', text: 'poison' }, error: expect.stringContaining('no such address') })
+  }))
+
+it('does not run a task that was deleted while it waited', () =>
+  withQueue(async ({ world, add, started, store }) => {
+    await add(IDS)
+    await world.as(1, async () => store().delete(`tasks/${IDS.at(-1)}`))
+    await world.sleep(10_000)
+    expect(started.toSorted()).toEqual(IDS.slice(0, -1))
+  }))
