@@ -55,9 +55,10 @@ export function workQueue(node: ClusterNode, store: Store) {
   })
   const failures = store.view('failed-tasks/', { schema: Failure })
 
-  /** Resolves once the task is on disk. While a task waits or runs, its id is not added again. */
-  async function add(id: string, task: Task): Promise<void> {
-    await tasks.cas(id, { ifRevision: 0 }, task)
+  /** Resolves once the task is on disk, or with false if a task with this id is waiting or running. */
+  async function add(id: string, task: Task): Promise<boolean> {
+    const { isDone } = await tasks.cas(id, { ifRevision: 0 }, task)
+    return isDone
   }
 
   /** Emits the record of the task's failure, or no write if it has succeeded. */

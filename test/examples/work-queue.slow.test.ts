@@ -41,6 +41,8 @@ async function withQueue(body: (queue: Queue) => Promise<void>): Promise<void> {
     }).subscribe()
   }
   await simulateAsync({ peers: 5, connected: true, protocol }, async (world) => {
+    // Let the protocols start.
+    await world.sleep(1)
     const store = () => stores.get(1)!
     await body({
       world,
@@ -61,9 +63,18 @@ const IDS = upTo(100).map(String).toSorted()
 
 it('runs each task once without a fault, also if it was added twice', () =>
   withQueue(async ({ world, add, done, keys }) => {
-    await add([...IDS, ...IDS])
+    expect(await add([...IDS, ...IDS])).toEqual([...IDS.map(() => true), ...IDS.map(() => false)])
     await world.sleep(10_000)
     expect([done.toSorted(), await keys('')]).toEqual([IDS, []])
+  }))
+
+it('takes an id again once its task is done', () =>
+  withQueue(async ({ world, add, done }) => {
+    for (const _ of upTo(2)) {
+      expect(await add(['a'])).toEqual([true])
+      await world.sleep(2_000)
+    }
+    expect(done).toEqual(['a', 'a'])
   }))
 
 it('keeps the tasks while no worker runs, without using up their attempts', () =>
