@@ -1,3 +1,10 @@
+/**
+ * A live map for map-page.ts.
+ *
+ * The first update of each subscriber sets all values, so connections can share one map. Keep a
+ * subscription to it, and wait for `whenComplete()` before the server listens. Give each user a map
+ * of the pattern that they may read.
+ */
 import type { ServerResponse } from 'node:http'
 import type { RetainedChange, RetainedMap } from 'rx-cluster'
 import { fromEvent, interval, map, merge, takeUntil, tap } from 'rxjs'

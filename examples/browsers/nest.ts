@@ -1,3 +1,9 @@
+/**
+ * Sends the lines of a room from an `@Sse()` controller, for page.ts.
+ *
+ * With `ClusterModule`, keep only the controller. At a shutdown, running requests get 10 s to
+ * finish. Do not set `forceCloseConnections`, which would cut them off.
+ */
 import type { IncomingMessage, Server } from 'node:http'
 import {
   BadRequestException,

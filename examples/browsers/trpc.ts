@@ -1,3 +1,11 @@
+/**
+ * Sends the lines of a room as a tRPC subscription.
+ *
+ * The client calls `client.lines.subscribe('lobby', { onData })`. To reconnect after a 502, it puts
+ * this link before `httpSubscriptionLink`:
+ *
+ * `retryLink({ retry: ({ error }) => !error.data, retryDelayMs: () => 1_000 })`
+ */
 import type { Server } from 'node:http'
 import { TRPCError, initTRPC } from '@trpc/server'
 import { createHTTPServer } from '@trpc/server/adapters/standalone'

@@ -1,3 +1,9 @@
+/**
+ * Sends the lines of a room over a WebSocket.
+ *
+ * In the page, pipe RxJS's `webSocket(url)` through `retry({ delay: 1_000 })` and `repeat({ delay:
+ * 1_000 })`, and drop repeats with the `distinct` of page.ts.
+ */
 import type { ClusterNode } from 'rx-cluster'
 import {
   type Observable,

@@ -1,3 +1,11 @@
+/**
+ * Uploads any async iterable, such as a file's read stream or an HTTP request. Streams flow from
+ * provider to caller, so the uploader serves its bytes under a token, and the handler fetches them
+ * at its own pace. If the handler throws, the transfer stops.
+ *
+ * The request's `timeoutMs` covers the whole transfer. A source can be read only once, so do not
+ * make the request `idempotent`.
+ */
 import { randomUUID } from 'node:crypto'
 import { type ClusterNode, defineRequest, defineStream } from 'rx-cluster'
 import { handle, iterate, oneOf, request, serve } from 'rx-cluster'

@@ -29,6 +29,8 @@ export interface AdapterOptions {
   /**
    * If true, this process has no clients, like one with the Redis emitter. It can broadcast and ask,
    * but no server waits for its answers. Default: false.
+   *
+   * While its thread is blocked, it can delay the join of a new server by 5 s.
    */
   readonly emitOnly?: boolean | undefined
 }
@@ -43,6 +45,18 @@ const OPTIONS = { optional: { topic: A_TEXT, missed: A_SINK, emitOnly: A_BOOLEAN
  *
  * Broadcasts arrive at most once, and in their sender's order. Closing the server does not close
  * the node.
+ *
+ * A first request, such as `fetchSockets`, can miss a server that has not answered within 1 s.
+ * After a crash or a reset, requests wait up to 1 s for that server, but a running `emitWithAck`
+ * waits for its whole timeout. `allSockets` ignores `local`.
+ *
+ * A server that was itself lost answers its requests alone until it has connected again. If it
+ * wakes from a stall, it first waits for up to half their timeout, and its broadcasts wait behind
+ * them. Requests to it wait behind the messages that were kept for it, and may time out on a slow
+ * link.
+ *
+ * The node's close waits for requests that have begun. If a `disconnect` handler awaits something
+ * before its request, wait for that handler before you close the node.
  *
  * @param node a node, or the promise of one. Local clients work at once, and up to 32 MiB of messages
  *   wait for the promise. If it rejects, its error becomes an unhandled rejection

@@ -56,6 +56,9 @@ export interface DurableStateOptions {
  * `STORAGE_CORRUPT` or `STORAGE_FAILED`. A failed write also errors the result, so a protocol
  * cannot continue with unsaved state.
  *
+ * Envelopes wait for the inbox's first subscriber while the state is read. Other hot streams, such
+ * as the commands of a simulation, do not.
+ *
  * @param mailbox the node that owns the state
  * @param disk the path of a folder, which is created if it is missing; in a simulation,
  *   `local.disk`

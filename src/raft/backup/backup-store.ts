@@ -26,6 +26,10 @@ const RULES = { read: oneOf('linearizable', 'lease', 'local'), force: A_BOOLEAN 
  * synced. If the existing file is newer or belongs to a different group, it is kept under a new
  * name, with a warning. `read: 'local'` works without a majority, but may miss the latest writes.
  *
+ * An expiring key is left out and counted if it was written below store version 4, or if a member
+ * that is not yet upgraded answers. A process that is killed meanwhile may leave a `*.partial`
+ * file.
+ *
  * @throws ClusterError `NOT_READY` if a replica may be stale after a crash, or if an empty store
  *   would replace a backup that has keys and `force` is not set; `STORAGE_FAILED` if the file
  *   cannot be written; `NO_ANSWER` if the group does not answer; `REVISION_COMPACTED` if the member

@@ -68,6 +68,8 @@ export interface RecoveryReport extends FolderReport {
  * Keys keep their revisions. For a custom machine, replayed commands keep their indexes, terms and
  * versions, and do not appear in `applied`.
  *
+ * Recovering a store loads it into the memory of the calling process.
+ *
  * @throws ClusterError `STORAGE_CORRUPT` if the folder is damaged, `RESTORE_FAILED` if it is empty
  *   or a new folder already exists, or any error that `inspectReplica` throws
  */

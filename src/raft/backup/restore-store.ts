@@ -40,6 +40,10 @@ export interface RestoreSummary {
  * Restored keys get new revisions, and bypass the handle's schema. The tokens of `whileLeader` are
  * not raised above those of a former group.
  *
+ * A new restore cancels one that is running. The result may exceed the store's share of the heap,
+ * and the store is then full. A watch with a `from` before the jump of the revisions usually fails
+ * with `REVISION_COMPACTED`.
+ *
  * @throws ClusterError `BACKUP_INVALID`, `RESTORE_FAILED`, `STORE_FULL`, `NO_ANSWER`,
  *   `STORAGE_FAILED` if the file cannot be read, or `PROPOSAL_UNKNOWN` if the last step got no
  *   answer

@@ -26,6 +26,9 @@ export interface ListenOptions {
    * messages have been replayed. An unresponsive peer may hold further retained messages; only
    * `retainedMap` reports that case. With `via: 'bus'`, it means only that this node's own NATS
    * server knows the listener.
+   *
+   * A paused peer delays it by up to 6 s. On a retained topic, it also waits for slow listeners on
+   * this node.
    */
   readonly ready?: Sink<void> | undefined
   /**
@@ -51,6 +54,13 @@ const LISTEN: OptionRules = {
  * messages come first, with `replayed: true`. Otherwise, earlier messages are not replayed.
  *
  *     listen(node, Orders, 'eu.*', { ready, missed }).subscribe(({ pid, subject, msg }) => {})
+ *
+ * With `retain: 1`, it skips a write that arrives after another publisher's later one, and does not
+ * call `missed`. A listener that opens during a backlog may skip to the retained messages, and get
+ * a `missed` for the rest. On the publisher's own node, plain and retained messages can pass each
+ * other.
+ *
+ * If you add `repeat` or `retry` with a `delay`, put `takeUntil(node.closing)` after it.
  *
  * @param pattern a subject in which `*` stands for one token, and a final `>` for one or more.
  *   Default: `>`

@@ -14,6 +14,8 @@ const OPTIONS = { optional: { key: A_STRING } }
  * the same providers pick the same one. This gives affinity, not mutual exclusion: during a
  * partition, a key has a provider on each side.
  *
+ * An occasional call still goes to a provider that is skipped, and may fail.
+ *
  * @throws ClusterError `INVALID_ARGUMENT` if the key is not a string
  */
 export function oneOf(options: { readonly key?: string | undefined } = {}): OneOf {
