@@ -35,6 +35,9 @@ export interface DashboardOptions {
   readonly payloads?: boolean | undefined
   /**
    * A label to show beside the node's host, such as `orders 2.4`. Up to 255 bytes. Default: none.
+   *
+   * An instance that ended without a close stays `down` on the page for ten minutes, or until a new
+   * one with the same name replaces it.
    */
   readonly name?: string | undefined
 }

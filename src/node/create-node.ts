@@ -59,6 +59,9 @@ let zeromq: OnDemand | undefined
  * node.inbox.subscribe(({ pid, msg }) => console.log(pid, msg))
  * ```
  *
+ * Host names are resolved for each connection, so a silent name server can delay the process's
+ * exit.
+ *
  * @param config the path or `file:` URL of a JSON file, or an object with the same content
  * @param pid this node's pid in the config
  * @param options the node's secret, and settings that override the config

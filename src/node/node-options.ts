@@ -57,6 +57,8 @@ export interface NodeOptions extends LimitOptions {
    * The function must be synchronous. It is not called for pids that were removed with
    * `removePeer`. If each node has its own key, setting this option lets processes with unknown
    * keys connect.
+   *
+   * Such a process can learn this node's pid and incarnation, and the pids of its peers.
    */
   readonly admit?: Admit | undefined
   /** A custom transport. Default: ZeroMQ, TLS or NATS, depending on the scheme of the endpoints. */

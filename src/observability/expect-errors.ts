@@ -25,6 +25,8 @@ const CODES: Rule = {
  * They fire no alert, and appear neither among the problems nor in the log. Call it on callers and
  * providers alike. Later calls add to the list.
  *
+ * This holds for services, store calls and the jobs of a store. `KEY_MOVED` is always expected.
+ *
  * @param codes the `code` of what a handler throws, or of a `ClusterError`
  */
 export function expectErrors(node: ClusterNode, codes: readonly string[]): void {

@@ -37,6 +37,10 @@ export interface MetricsOptions {
  * unacknowledged` always holds. Each call reads `stats()` once, and there is no overhead between
  * calls.
  *
+ * A call that times out counts as failed at its caller and as cancelled at its provider, except
+ * that the handler of a request to a pid runs on. On an idle NATS link, the round-trip time can be
+ * 45 s old or absent.
+ *
  * @param node the node to measure. A closed node reports its last values
  * @param options whether to include per-peer metrics
  */

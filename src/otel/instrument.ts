@@ -63,6 +63,10 @@ const instrumented = new WeakSet<object>()
  * The duration of each call is recorded when it ends. All other metrics are read at each
  * collection. If OpenTelemetry throws, the node is unaffected and the process emits one warning.
  *
+ * A trace starts at a `request` or at a span of your own, so start heartbeats outside any span.
+ * Watches, renewals and Raft traffic are never traced. A call that `AbortSignal.timeout` ends has
+ * the `error.type` `TimeoutError`, and any other cancellation is no error.
+ *
  * @param options the tracer and the meter, if they are not the global ones
  * @returns a subscription; unsubscribe to stop reporting. Until then, a closed node keeps reporting
  *   its last metrics

@@ -23,7 +23,12 @@ export interface CommonConfig extends LimitOptions {
   readonly hardened?: boolean | Hardening | undefined
   /** The certificates for `tls://` endpoints. Paths are relative to the config file. */
   readonly tls?: TlsConfig | undefined
-  /** The servers for `nats://` endpoints. Paths are relative to the config file. */
+  /**
+   * The servers for `nats://` endpoints. Paths are relative to the config file.
+   *
+   * A node reads its credentials and `caFile` again for each connection. A hanging server can
+   * prolong a close by 2 s.
+   */
   readonly nats?: NatsConfig | undefined
 }
 

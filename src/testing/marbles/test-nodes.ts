@@ -71,6 +71,9 @@ const OPTIONS = {
  * An endless timer of the test, such as a heartbeat, keeps `run` from ending until it is
  * unsubscribed. After 3 s of real time, a line on stderr says so.
  *
+ * Unlike on real nodes, a burst through `asapScheduler` cannot overflow a queue, and an envelope
+ * reaches a node that closes in the same frame. With jest-marbles 3, pass `Scheduler.get()`.
+ *
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function testNodes<Count extends number>(

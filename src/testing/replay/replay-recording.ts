@@ -50,6 +50,9 @@ export interface Replay {
    * Why the replay can differ even with a correct protocol: some requests did not receive their
    * recorded replies, stream, service, topic or presence traffic differs, or a topic has bypassed the
    * recording. Otherwise it is empty.
+   *
+   * It omits two causes: retained topics beside a silent or late peer, and a peer that was removed
+   * and added within one task.
    */
   readonly reasons: readonly string[]
 }

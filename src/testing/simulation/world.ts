@@ -75,7 +75,11 @@ export interface SimulationOptions {
   readonly seed?: number | undefined
   /** The number of nodes, which get the pids 1, 2 and so on, or a list of pids. */
   readonly peers: number | readonly Pid[]
-  /** The initial peers of each node. Default: all other nodes. */
+  /**
+   * The initial peers of each node. Default: all other nodes.
+   *
+   * The endpoint of node 2 is `tcp://node-2:7000`.
+   */
   readonly peersOf?: ((pid: Pid) => readonly Pid[]) | undefined
   /**
    * The code of each process. It gets the commands of `world.commands` if it declares a third
@@ -221,6 +225,9 @@ export interface World<Output = unknown> extends Expectations {
    * An `EmptyError` from `first` or `throwIfEmpty()` at the end of the trace causes only a hint,
    * not a failure. To fail, give `throwIfEmpty` your own error. No fault stops the timers of a
    * check.
+   *
+   * Operators such as `debounceTime` also emit when the trace completes. If that is no violation,
+   * allow `NAME at completion` in `strict`.
    */
   check(
     name: string,

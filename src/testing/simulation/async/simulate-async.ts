@@ -47,6 +47,14 @@ let isProbed = false
  * a fake, and the code must not keep state at module level, because all processes and runs share
  * it.
  *
+ * If the protocol rejects, the run fails, unless a fault on a fake was the cause: then only its
+ * process exits. `process.exit` counts as a crash. An uncaught error fails the run even if the
+ * process listens for it. The nodes are not closed at the end.
+ *
+ * Random numbers depend on the calling file, so renaming a file changes what a seed does. The
+ * `CURRENT_TIMESTAMP` of `node:sqlite` is the real time. Node.js must run without
+ * `--unhandled-rejections=warn`.
+ *
  * @returns a promise for the result of `body`. It rejects with a `SimulationError` if a check fails
  *   or a process has an unhandled error, with `NONDETERMINISTIC` for real I/O, and otherwise with
  *   the error that `simulate` would throw

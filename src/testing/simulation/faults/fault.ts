@@ -34,6 +34,8 @@ export type DiskAction = 'stall' | 'run' | 'full' | 'room' | 'fail' | 'flip' | '
  * A fault that is visible to the protocol, because it hits envelopes after their session has
  * delivered them. Examples: `drop next accept 1>2`, `delay 30% of envelopes 1..50ms`,
  * `crash 2 for 5ms after next promise 2>1`.
+ *
+ * Each fault counts separately, so two faults with `next` hit the same envelope.
  */
 export interface EnvelopeFault {
   readonly type: 'envelope'

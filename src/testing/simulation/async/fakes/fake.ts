@@ -101,6 +101,10 @@ const OPTION_RULES: Readonly<Record<string, Rule>> = {
  * fault stops; its calls of other fakes take effect at once. Callbacks run in order for each fake.
  * A callback that the method calls at once, such as a predicate, returns its result directly.
  *
+ * Functions in the plain data that a fake returns, such as `message.ack()`, become methods of the
+ * fake. For a callback that it calls later, the fake gets a promise of its result, which rejects if
+ * the callback's process ends first. Use that to roll back or to deliver again.
+ *
  * @param name names the fake in faults, traces and diagrams
  * @param target the object, or a function that creates it once in each run, for all processes
  * @throws ClusterError `INVALID_ARGUMENT`
