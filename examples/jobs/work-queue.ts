@@ -2,15 +2,18 @@
  * A durable work queue. Each task is a key of the store until a worker has done it, so it survives
  * crashes, and waits while no worker runs. Replace `Task` with the schema of your own tasks.
  *
- * A task runs at least once. It runs again if its worker or the dispatcher stops before the task is
- * deleted, or if it outlasts `TIMEOUT_MS`, so make the work idempotent.
+ * A task can run twice, so make the work idempotent. An attempt fails if it throws, outlasts
+ * `TIMEOUT_MS` or loses its worker. A task also runs again if the dispatcher stops before deleting it.
  */
 import { type ClusterNode, defineRequest, handle, isClusterError, oneOf, request } from 'rx-cluster'
 import { retryBackoff } from 'rx-cluster'
 import type { Store, StoreEntry, StoreUpdate, TransactionWrite } from 'rx-cluster/raft'
-import { EMPTY, type Observable, catchError, filter, finalize, map, mergeMap, of } from 'rxjs'
-import { retry, takeUntil, tap, throwError, timer } from 'rxjs'
+import { EMPTY, type Observable, catchError, defer, filter, finalize, ignoreElements } from 'rxjs'
+import { mergeMap, retry, takeUntil, tap, throwError, timer } from 'rxjs'
 import { z } from 'zod'
+
+const WAITING = 'tasks/waiting/'
+const FAILED = 'tasks/failed/'
 
 const Task = z.object({ to: z.string(), text: z.string() })
 export type Task = z.infer<typeof Task>
@@ -21,7 +24,10 @@ const Run = defineRequest({
   reply: z.null(),
 })
 
-/** How many tasks the whole cluster runs at once. A task that waits for its retry counts too. */
+/**
+ * How many tasks the dispatcher hands out at once, including those that wait for a retry. Work that
+ * ignores its `signal` goes on beyond this limit.
+ */
 const CONCURRENCY = 16
 const TIMEOUT_MS = 60_000
 /** A task gets five attempts. The count starts anew when the dispatcher moves. */
@@ -46,14 +52,15 @@ export function worker(
 
 /**
  * Opens the queue. Subscribe to `dispatcher` on several instances, one of which then hands out the
- * tasks. `failures` is a view of the tasks that have used up their attempts.
+ * tasks. `failures` is a view of the tasks that have used up their attempts. Delete them once you
+ * have dealt with them, because they take room in the store.
  */
 export function workQueue(node: ClusterNode, store: Store) {
-  const tasks = store.view('tasks/', {
+  const tasks = store.view(WAITING, {
     schema: Task,
     rejected: ({ entry, issues }) => console.warn(`task ${entry.key} is skipped: ${issues}`),
   })
-  const failures = store.view('failed-tasks/', { schema: Failure })
+  const failures = store.view(FAILED, { schema: Failure })
 
   /** Resolves once the task is on disk, or with false if a task with this id is waiting or running. */
   async function add(id: string, task: Task): Promise<boolean> {
@@ -61,9 +68,16 @@ export function workQueue(node: ClusterNode, store: Store) {
     return isDone
   }
 
-  /** Emits the record of the task's failure, or no write if it has succeeded. */
-  function run(id: string, task: Task): Observable<TransactionWrite[]> {
-    return request(node, oneOf(), Run, { id, task }, { timeoutMs: TIMEOUT_MS }).pipe(
+  /**
+   * Emits when a worker has done the task. A task that has been deleted or replaced gets no further
+   * attempt, but one that is already waiting for a worker can still run.
+   */
+  function run({ key, revision, value }: StoreEntry<Task>): Observable<unknown> {
+    return tasks.get(key).pipe(
+      filter((entry) => entry?.revision === revision),
+      mergeMap(() =>
+        request(node, oneOf(), Run, { id: key, task: value }, { timeoutMs: TIMEOUT_MS }),
+      ),
       // A task that no worker has taken has not failed, so it waits without using an attempt.
       retry({
         delay: (error) =>
@@ -72,25 +86,35 @@ export function workQueue(node: ClusterNode, store: Store) {
             : throwError(() => error),
       }),
       retryBackoff(RETRIES),
-      map(() => []),
-      catchError((error) => {
-        if (isClusterError(error, 'CLOSED')) return EMPTY
-        return of([failures.preparePut(id, { task, error: String(error) })])
+    )
+  }
+
+  /** Deletes a task, unless it has been replaced, and makes further writes in the same transaction. */
+  function remove({ key, revision }: StoreEntry<Task>, ...writes: TransactionWrite[]) {
+    return store.transact({
+      if: [{ key: WAITING + key, ifRevision: revision }],
+      then: [{ delete: WAITING + key }, ...writes],
+    })
+  }
+
+  /** Moves a task to the failures. If the store has no room, the task waits for the next dispatcher. */
+  function setAside(entry: StoreEntry<Task>, error: unknown): Observable<unknown> {
+    const failure = { task: entry.value, error: String(error) }
+    return defer(() => remove(entry, failures.preparePut(entry.key, failure))).pipe(
+      catchError((refusal) => {
+        console.error(`task ${entry.key} has failed, and stays in the queue`, error, refusal)
+        return EMPTY
       }),
     )
   }
 
-  /** Runs a task and deletes it, unless it was deleted or replaced while it waited. */
-  function settle({ key, revision }: StoreEntry<Task>): Observable<unknown> {
-    const wholeKey = `tasks/${key}`
-    return tasks.get(key).pipe(
-      mergeMap((entry) => (entry?.revision === revision ? run(key, entry.value) : EMPTY)),
-      mergeMap((writes) =>
-        store.transact({
-          if: [{ key: wholeKey, ifRevision: revision }],
-          then: [{ delete: wholeKey }, ...writes],
-        }),
-      ),
+  function settle(entry: StoreEntry<Task>): Observable<unknown> {
+    return run(entry).pipe(
+      catchError((error) => {
+        if (isClusterError(error, 'CLOSED', 'GROUP_REPLACED')) throw error
+        return setAside(entry, error).pipe(ignoreElements())
+      }),
+      mergeMap(() => remove(entry)),
     )
   }
 

@@ -5,7 +5,8 @@ import { ENTRIES } from '../guards/declarations.ts'
 import { ROOT } from '../guards/sources.ts'
 import { manual } from './documents.ts'
 
-const SHOWN = new Set(manual().flatMap(({ text }) => text.match(/\w+/g) ?? []))
+const CODE = manual().flatMap(({ text }) => text.match(/^```[^]*?^```|`[^`\n]+`/gm) ?? [])
+const SHOWN = new Set(CODE.join(' ').match(/\w+/g))
 
 it.each(ENTRIES.map((path) => posix.basename(path, '.d.ts')))(
   'the manual names every function, class and constant of the entry point %s',

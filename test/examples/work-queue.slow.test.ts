@@ -1,7 +1,7 @@
 /** The recipe for a durable work queue, on three members of a store and two instances. */
 // @module-tag simulation
 import { setTimeout as sleep } from 'node:timers/promises'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { worker, workQueue } from '../../examples/jobs/work-queue.ts'
 import type { ClusterNode } from '../../src/index.ts'
 import { type Store, connectStore, openStore } from '../../src/raft.ts'
@@ -9,6 +9,8 @@ import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts
 import { collectWarnings } from '../api/kit.ts'
 import { upTo } from '../services/flow/cluster.ts'
 
+/** A request that waits for a worker is not withdrawn before this time. */
+const TIMEOUT_MS = 60_000
 const GROUP = { group: 'store', members: [1, 2, 3] }
 
 interface Queue {
@@ -23,13 +25,13 @@ interface Queue {
 }
 
 /** Members 2 and 3 offer to dispatch, and nodes 4 and 5 are the workers. */
-async function withQueue(body: (queue: Queue) => Promise<void>): Promise<void> {
+async function withQueue(body: (queue: Queue) => Promise<void>, maxStoreBytes?: number): Promise<void> {
   collectWarnings()
   const [started, done]: [string[], string[]] = [[], []]
   const stores = new Map<number, Store>()
   async function protocol(node: ClusterNode, local: Parameters<typeof simStorage>[0]) {
     const isMember = GROUP.members.includes(node.pid)
-    const store = isMember ? openStore(node, { ...GROUP, storage: simStorage(local) }) : connectStore(node, GROUP)
+    const store = isMember ? openStore(node, { ...GROUP, storage: simStorage(local), maxStoreBytes }) : connectStore(node, GROUP)
     stores.set(node.pid, store)
     if (node.pid === 2 || node.pid === 3) workQueue(node, store).dispatcher.subscribe()
     if (isMember) return
@@ -114,15 +116,39 @@ it('sets a task aside after five attempts, and runs the others meanwhile', () =>
     await add(IDS)
     await world.sleep(30_000)
     expect(started.filter((id) => id === 'bad')).toHaveLength(5)
-    expect([done.toSorted(), await keys('')]).toEqual([IDS, ['failed-tasks/bad']])
-    const failure = await world.as(1, async () => store().get('failed-tasks/bad'))
+    expect([done.toSorted(), await keys('')]).toEqual([IDS, ['tasks/failed/bad']])
+    const failure = await world.as(1, async () => store().get('tasks/failed/bad'))
     expect(failure?.value).toEqual({ task: { to: 'ann', text: 'poison' }, error: expect.stringContaining('no such address') })
   }))
 
 it('does not run a task that was deleted while it waited', () =>
   withQueue(async ({ world, add, started, store }) => {
     await add(IDS)
-    await world.as(1, async () => store().delete(`tasks/${IDS.at(-1)}`))
+    await world.as(1, async () => store().delete(`tasks/waiting/${IDS.at(-1)}`))
     await world.sleep(10_000)
     expect(started.toSorted()).toEqual(IDS.slice(0, -1))
   }))
+
+it('does not run a task that was deleted long before a worker starts', () =>
+  withQueue(async ({ world, add, started, store }) => {
+    world.inject('crash 4; crash 5')
+    await world.sleep(6_000)
+    await add(['a'])
+    await world.sleep(5_000)
+    await world.as(1, async () => store().delete('tasks/waiting/a'))
+    await world.sleep(TIMEOUT_MS)
+    world.restart(4)
+    await world.sleep(120_000)
+    expect(started).toEqual([])
+  }))
+
+it('keeps a failed task without running it again if the store has no room for its record', () => {
+  const logged = vi.spyOn(console, 'error').mockImplementation(() => {})
+  onTestFinished(() => logged.mockRestore())
+  return withQueue(async ({ world, add, started, keys }) => {
+    await add(['bad'], 'poison')
+    await world.sleep(300_000)
+    expect([started.length, await keys('')]).toEqual([5, ['tasks/waiting/bad']])
+    expect(logged).toHaveBeenCalledOnce()
+  }, 100)
+})

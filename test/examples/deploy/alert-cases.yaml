@@ -1,5 +1,5 @@
 # Cases for `promtool test rules`. Series have one value per minute.
-rule_files: [../../examples/deploy/alerts.yaml]
+rule_files: [../../../examples/deploy/alerts.yaml]
 tests:
   - name: the first loss
     interval: 1m

@@ -20,7 +20,12 @@ const NEST_TESTING = `declare module '@nestjs/testing' {
 /** A `typescript` block is whole if it names its file. The others are excerpts of the examples. */
 const SAMPLE = /^```(?:ts(?<kind> no-run| test| usage)?|typescript\n\/\/ (?<file>\S+\.ts))\n(?<code>[^]*?)^```/gm
 
-/** @param {import('../steps.js').Check} check @param {string} commit */
+/**
+ * The paths in this function are those of the previous release.
+ *
+ * @param {import('../steps.js').Check} check
+ * @param {string} commit
+ */
 export async function compileSamples(check, commit) {
   const cwd = join(check.directory, `samples-${commit}`)
   await extract(check, commit, cwd, ['README.md', 'docs', 'examples', 'src/operators', 'test/types', 'tsconfig.json'])

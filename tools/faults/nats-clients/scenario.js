@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { withDirectory } from '../../harness/temp-folder.js'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
-const COPIED = 'src dist test harness bench examples docs package.json vitest.config.ts'.split(' ')
+const COPIED = 'src dist test tools .ci examples docs package.json vitest.config.ts'.split(' ')
 /** The version of the client, and the major of Node.js. */
 const CLIENTS = { oldest: ['3.0.0', '20'], newest: ['latest', '24'] }
 
