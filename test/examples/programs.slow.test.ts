@@ -22,11 +22,14 @@ function outputOf(name: string): Promise<readonly string[]> {
   return linesOf(30_000, `examples/.built/examples/${name}/main.js`)
 }
 
-describe.each(FILES)('$path', ({ text }) => {
+describe.each(FILES)('$path', ({ path, text }) => {
   it('imports only published packages and other examples', () => {
     const specifiers = [...text.matchAll(/ from '([^']+)'/g)].map(([, specifier]) => specifier)
     const allowed = /^(?:rx-cluster(?:\/raft|\/testing)?|rxjs|io-ts|node:[\w/]+|\.\.?\/[\w-]+\.ts)$/
-    expect(specifiers.filter((specifier) => !allowed.test(specifier ?? ''))).toEqual([])
+    // The recipes for jobs and state are copied into applications, which install these two.
+    const installed = /^examples\/(jobs|state)\//.test(path) ? ['zod', 'croner'] : []
+    const others = specifiers.filter((specifier = '') => !allowed.test(specifier) && !installed.includes(specifier))
+    expect(others).toEqual([])
   })
 })
 
