@@ -213,6 +213,9 @@ describe('npm run bench', () => {
     own(figures).toContainEqual(
       own.objectContaining({ figure: '100 numbers: encodeNs', better: 'lower', ours: [aNumber] }),
     )
+  })
+
+  it('--against: alternates in slices, and refuses what it cannot compare', async ({ expect: own }) => {
     const sliced = await bench('large', '--bytes', '1000', '--alternations', '2', '--slices', '1', '--against', ROOT)
     own(sliced['figures']).toMatchObject([{ ours: [aNumber, aNumber], interval: [aNumber, aNumber] }])
     const missing = bench('memory', '--against', '/missing')
