@@ -124,6 +124,8 @@ it('sets a task aside after five attempts, and runs the others meanwhile', () =>
 it('does not run a task that was deleted while it waited', () =>
   withQueue(async ({ world, add, started, store }) => {
     await add(IDS)
+    await world.sleep(1_200)
+    expect(started).not.toEqual([])
     await world.as(1, async () => store().delete(`tasks/waiting/${IDS.at(-1)}`))
     await world.sleep(10_000)
     expect(started.toSorted()).toEqual(IDS.slice(0, -1))
