@@ -29,6 +29,7 @@ const Run = defineRequest({
  * ignores its `signal` goes on beyond this limit.
  */
 const CONCURRENCY = 16
+/** The time for one attempt, which includes its wait for a worker. */
 const TIMEOUT_MS = 60_000
 /** A task gets five attempts. The count starts anew when the dispatcher moves. */
 const RETRIES = { count: 4, baseMs: 1_000 }
@@ -97,17 +98,23 @@ export function workQueue(node: ClusterNode, store: Store) {
     })
   }
 
-  /** Moves a task to the failures. If the store has no room, the task waits for the next dispatcher. */
+  /**
+   * Moves a task to the failures, under its id and revision, so that a reused id replaces no record.
+   * If the record does not fit, the task stays, and gets new attempts when all tasks are read again.
+   */
   function setAside(entry: StoreEntry<Task>, error: unknown): Observable<unknown> {
+    const key = `${entry.key}/${entry.revision}`
     const failure = { task: entry.value, error: String(error) }
-    return defer(() => remove(entry, failures.preparePut(entry.key, failure))).pipe(
+    return defer(() => remove(entry, failures.preparePut(key, failure))).pipe(
       catchError((refusal) => {
+        if (!isClusterError(refusal, 'STORE_FULL', 'INVALID_ARGUMENT')) throw refusal
         console.error(`task ${entry.key} has failed, and stays in the queue`, error, refusal)
         return EMPTY
       }),
     )
   }
 
+  /** Runs a task, and then deletes it or sets it aside. */
   function settle(entry: StoreEntry<Task>): Observable<unknown> {
     return run(entry).pipe(
       catchError((error) => {
@@ -118,6 +125,7 @@ export function workQueue(node: ClusterNode, store: Store) {
     )
   }
 
+  /** Hands out the tasks in turn. Each stays in memory until its turn, even if it is deleted. */
   function dispatch(): Observable<unknown> {
     // A watch that falls behind emits all entries again, so remember those that are under way.
     const underWay = new Set<string>()

@@ -116,9 +116,18 @@ it('sets a task aside after five attempts, and runs the others meanwhile', () =>
     await add(IDS)
     await world.sleep(30_000)
     expect(started.filter((id) => id === 'bad')).toHaveLength(5)
-    expect([done.toSorted(), await keys('')]).toEqual([IDS, ['tasks/failed/bad']])
-    const failure = await world.as(1, async () => store().get('tasks/failed/bad'))
+    expect([done.toSorted(), await keys('')]).toEqual([IDS, [expect.stringMatching(/^tasks\/failed\/bad\/\d+$/)]])
+    const [failure] = await world.as(1, async () => store().list('tasks/failed/'))
     expect(failure?.value).toEqual({ task: { to: 'ann', text: 'poison' }, error: expect.stringContaining('no such address') })
+  }))
+
+it('keeps the record of each failure if an id is used again', () =>
+  withQueue(async ({ world, add, keys }) => {
+    for (const _ of upTo(2)) {
+      await add(['bad'], 'poison')
+      await world.sleep(30_000)
+    }
+    expect(await keys('tasks/failed/')).toHaveLength(2)
   }))
 
 it('does not run a task that was deleted while it waited', () =>
