@@ -72,7 +72,8 @@ export class MessageKeys {
   }
 }
 
-function opensFetch({ fields: [type, , , , service] }: Message): boolean {
+/** Returns whether a message asks a peer for its retained messages. */
+export function opensFetch({ fields: [type, , , , service] }: Message): boolean {
   return type === MESSAGE.open && service === FETCH_SERVICE
 }
 
