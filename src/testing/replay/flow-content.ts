@@ -4,7 +4,6 @@
  * announcements are exchanged.
  */
 import { isBytes } from '../../common/base/built-ins.ts'
-import { isCount } from '../../common/base/fields.ts'
 import { CellCodec } from '../../services/flow/association/cells.ts'
 import {
   FEATURE,
@@ -17,7 +16,8 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import { type Differences, differencesOf } from './differences.ts'
-import { MessageKeys, opensFetch } from './message-keys.ts'
+import { MessageKeys } from './message-keys.ts'
+import { RecordedClose, type TimedMessage } from './recorded-close.ts'
 
 /** One value, or the completion of a stream. */
 interface Item {
@@ -85,8 +85,11 @@ export function compareFlow(
   const keys = new MessageKeys(recording, messagesFrom(pid, recording))
   const [before, now] = [itemsIn(recorded, recording, keys), itemsIn(replayed, recording, keys)]
   const keyOf = ({ lane, key }: Item): string => `${lane} ${key}`
+  const close = new RecordedClose(timedMessagesIn(recorded, recording), keys)
   const { added: surplus } = differencesOf(before, now, keyOf)
-  const prevented = new Set(preventedByClose(surplus, recorded, recording))
+  const prevented = new Set(
+    surplus.filter(({ message, event }) => close.prevents(message, event.atMs)),
+  )
   const expected = now.filter((item) => !prevented.has(item))
   const { missing, added } = differencesOf(before, expected, keyOf)
   return { missing: eventsOf(missing), added: eventsOf(added) }
@@ -126,38 +129,11 @@ function messagesFrom(pid: Pid, recording: Recording): Message[] {
   )
 }
 
-/**
- * Returns the replayed items that the recorded node did not send because it was closing. The
- * replayed node stays open, so it also handles the calls and messages that arrived during the
- * close. It also starts the fetches that the close has cancelled, which come after all recorded
- * streams.
- *
- * @param surplus the items that only the replayed node has sent to a peer
- * @param recorded the envelopes that the recorded node has sent to that peer
- */
-function preventedByClose(
-  surplus: readonly Item[],
-  recorded: readonly SentEvent[],
-  recording: Recording,
-): Item[] {
+function timedMessagesIn(events: readonly SentEvent[], recording: Recording): TimedMessage[] {
   const packets = new PacketReader(recording)
-  const sent = recorded.flatMap((event) =>
+  return events.flatMap((event) =>
     packets.read(event).map(({ fields }) => ({ atMs: event.atMs, fields })),
   )
-  const closing = sent.find(announcesClose)
-  if (closing === undefined) return []
-  const opens = sent.filter(({ fields: [type] }) => type === MESSAGE.open)
-  const streamIds = new Set(opens.map(({ fields: [, id] }) => id))
-  const isCancelledFetch = (message: Message): boolean =>
-    opensFetch(message) && !streamIds.has(message.fields[1])
-  return surplus.filter(
-    ({ event, message }) => event.atMs > closing.atMs || isCancelledFetch(message),
-  )
-}
-
-function announcesClose({ fields: [type, , , features] }: Pick<Message, 'fields'>): boolean {
-  if (type === MESSAGE.bye) return true
-  return type === MESSAGE.mark && isCount(features) && (features & FEATURE.closing) !== 0
 }
 
 function itemsIn(events: readonly SentEvent[], recording: Recording, keys: MessageKeys): Item[] {

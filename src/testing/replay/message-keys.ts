@@ -29,7 +29,7 @@ export class MessageKeys {
   }
 
   answersFetch({ fields: [type, id] }: Message): boolean {
-    return type === MESSAGE.values && this.#fetches.has(id)
+    return (type === MESSAGE.values || type === MESSAGE.end) && this.#fetches.has(id)
   }
 
   /**

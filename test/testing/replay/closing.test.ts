@@ -6,6 +6,7 @@ import { z } from 'zod'
 import * as rx from '../../../src/index.ts'
 import { MESSAGE } from '../../../src/services/flow/association/packet.ts'
 import { FetchRounds } from '../../../src/services/flow/retained/fetching/fetch-rounds.ts'
+import { ServedStream } from '../../../src/services/flow/streams/serving/served-stream.ts'
 import { PacketReader } from '../../../src/testing/replay/flow-content.ts'
 import { replayRecording } from '../../../src/testing.ts'
 
@@ -127,6 +128,19 @@ describe('a fetch of retained messages', () => {
     await two.close()
     schedule.mockRestore()
     expect(typesIn(one, 'sent')).not.toContain(MESSAGE.open)
+    expect(replayRecording(one.recording()!, pricing)).toMatchObject({ same: true, reasons: [] })
+  })
+
+  it('is no difference if the close has cut its answer short', async () => {
+    const [one, two] = await openListening()
+    // Never send an answer, as if the thread were too busy for it.
+    const serve = vi.spyOn(ServedStream.prototype, 'start').mockImplementation(noop)
+    rx.publishOne(two, Orders, 'new', 1)
+    await until(() => typesIn(one, 'received').includes(MESSAGE.open))
+    await one.close()
+    await two.close()
+    serve.mockRestore()
+    expect(typesIn(one, 'sent')).not.toContain(MESSAGE.end)
     expect(replayRecording(one.recording()!, pricing)).toMatchObject({ same: true, reasons: [] })
   })
 
