@@ -5,12 +5,7 @@
  */
 import { isBytes } from '../../common/base/built-ins.ts'
 import { CellCodec } from '../../services/flow/association/cells.ts'
-import {
-  FEATURE,
-  MESSAGE,
-  type Message,
-  readPacket,
-} from '../../services/flow/association/packet.ts'
+import { MESSAGE, type Message, readPacket } from '../../services/flow/association/packet.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from '../../node/recording/recording.ts'
