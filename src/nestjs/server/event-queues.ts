@@ -2,6 +2,7 @@
 import { BehaviorSubject, type Observable } from 'rxjs'
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { EVENT_BYTES } from '../shared/event-window.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { Packet } from '../shared/service.ts'
 import type { HandledCall } from './handled-call.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
@@ -97,16 +98,17 @@ export class EventQueues {
 
   /**
    * Removes the first waiting event that another instance can take.
-   * @returns the event, and a callback that drops or requeues it
+   * @returns the event, that instance, and a callback that drops or requeues the event
    */
   lend(
-    mayLeave: (packet: Packet) => boolean,
-  ): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
+    targetOf: (packet: Packet) => Pid | undefined,
+  ): readonly [WaitingEvent, Pid, (isGone: boolean) => void] | undefined {
     for (const queue of this.#queues.values()) {
       for (let next = queue.waiting.at(0); next?.confirm; next = queue.waiting.at(0)) {
-        if (mayLeave(next.packet)) {
+        const target = targetOf(next.packet)
+        if (target !== undefined) {
           const event = this.#shift(queue, queue.waiting)
-          return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
+          return [event, target, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
         }
         queue.staying.push(queue.waiting.shift() as WaitingEvent)
       }
