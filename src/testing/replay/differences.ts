@@ -34,6 +34,21 @@ export function differencesOf<T>(
   return { missing, added }
 }
 
+/** Compares two lists like `differencesOf`, without the added items that `isExpected` accepts. */
+export function unexpectedDifferencesOf<T>(
+  recorded: readonly T[],
+  replayed: readonly T[],
+  keyOf: (item: T) => string,
+  isExpected: (added: T) => boolean,
+): Differences<T> {
+  const all = differencesOf(recorded, replayed, keyOf)
+  const expected = new Set(all.added.filter(isExpected))
+  if (expected.size === 0) return all
+  // Compare again, because added items hide a change of order.
+  const rest = replayed.filter((item) => !expected.has(item))
+  return differencesOf(recorded, rest, keyOf)
+}
+
 /** Multiset difference: each item of `others` removes at most one item of `list`. */
 function subtract<T>(
   list: readonly T[],

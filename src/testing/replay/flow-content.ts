@@ -10,7 +10,7 @@ import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
-import { type Differences, differencesOf } from './differences.ts'
+import { type Differences, unexpectedDifferencesOf } from './differences.ts'
 import { MessageKeys } from './message-keys.ts'
 import { RecordedClose, type TimedMessage } from './recorded-close.ts'
 
@@ -69,6 +69,7 @@ export class PacketReader {
 
 /**
  * Compares the recorded and replayed packets sent to one peer.
+ * @param endMs the result of `endTimeOf`
  * @returns the envelopes whose content differs
  */
 export function compareFlow(
@@ -76,18 +77,30 @@ export function compareFlow(
   pid: Pid,
   recorded: readonly SentEvent[],
   replayed: readonly SentEvent[],
+  endMs: number,
 ): Differences<SentEvent> {
   const keys = new MessageKeys(recording, messagesFrom(pid, recording))
   const [before, now] = [itemsIn(recorded, recording, keys), itemsIn(replayed, recording, keys)]
-  const keyOf = ({ lane, key }: Item): string => `${lane} ${key}`
   const close = new RecordedClose(timedMessagesIn(recorded, recording), keys)
-  const { added: surplus } = differencesOf(before, now, keyOf)
-  const prevented = new Set(
-    surplus.filter(({ message, event }) => close.prevents(message, event.atMs)),
+  const { missing, added } = unexpectedDifferencesOf(
+    before,
+    now,
+    ({ lane, key }) => `${lane} ${key}`,
+    ({ message, event: { atMs } }) => atMs > endMs || close.prevents(message, atMs),
   )
-  const expected = now.filter((item) => !prevented.has(item))
-  const { missing, added } = differencesOf(before, expected, keyOf)
   return { missing: eventsOf(missing), added: eventsOf(added) }
+}
+
+/**
+ * Returns when the recorded node ended its streams, services, topics and presence at its close, or
+ * Infinity if it did not. The replayed node stays open, so it also reacts to what came later.
+ */
+export function endTimeOf(recording: Recording): number {
+  const sent = recording.events.flatMap((event) =>
+    event.type === 'sent' && isFlow(event) ? event : [],
+  )
+  const bye = timedMessagesIn(sent, recording).find(({ fields: [type] }) => type === MESSAGE.bye)
+  return bye?.atMs ?? Infinity
 }
 
 /**

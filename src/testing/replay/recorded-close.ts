@@ -6,6 +6,9 @@ import { isCount } from '../../common/base/fields.ts'
 import { FEATURE, MESSAGE, type Message } from '../../services/flow/association/packet.ts'
 import { type MessageKeys, opensFetch } from './message-keys.ts'
 
+/** The types of the messages that can end a call without success. */
+const STOPS = new Set<unknown>([MESSAGE.refuse, MESSAGE.abort, MESSAGE.end])
+
 /** The fields of a sent message, and the time of its packet. */
 export interface TimedMessage {
   readonly atMs: number
@@ -15,35 +18,41 @@ export interface TimedMessage {
 /** The close of a recorded node, as one of its peers saw it. */
 export class RecordedClose {
   readonly #keys: MessageKeys
-  /** When the node told the peer that it was closing, or undefined if it never did. */
-  readonly #atMs: number | undefined
+  /** When the node told the peer that it was closing, or Infinity if it never did. */
+  readonly #atMs: number
   /** The ids of the streams that the node has opened. */
   readonly #opened = new Set<unknown>()
   /** The ids of the peer's streams that the node has completed. */
   readonly #completed = new Set<unknown>()
+  /** The ids of the peer's calls that the node has refused or stopped while it was closing. */
+  readonly #stopped = new Set<unknown>()
 
   /** @param sent the messages that the recorded node has sent to the peer */
   constructor(sent: readonly TimedMessage[], keys: MessageKeys) {
     this.#keys = keys
-    this.#atMs = sent.find(announcesClose)?.atMs
-    for (const { fields } of sent) {
+    const closingAtMs = sent.find(announcesClose)?.atMs ?? Infinity
+    this.#atMs = closingAtMs
+    for (const { atMs, fields } of sent) {
       const [type, id, , errorCode] = fields
       if (type === MESSAGE.open) this.#opened.add(id)
       else if (type === MESSAGE.end && errorCode === undefined) this.#completed.add(id)
+      else if (STOPS.has(type) && atMs >= closingAtMs) this.#stopped.add(id)
     }
   }
 
   /**
    * Returns whether the close explains a message that only the replayed node has sent. It explains
-   * all that come after it. It also explains an earlier one that belongs to an unfinished fetch of
-   * retained messages, because a real node spreads a fetch over several turns of the event loop.
+   * the later answers to a call that it has refused or stopped. It also explains the rest of an
+   * unfinished fetch of retained messages, because a real node spreads a fetch over several turns of
+   * the event loop.
    */
   prevents(message: Message, atMs: number): boolean {
-    if (this.#atMs === undefined) return false
-    if (atMs > this.#atMs) return true
-    const [, id] = message.fields
+    if (this.#atMs === Infinity) return false
+    const [type, id] = message.fields
     if (opensFetch(message)) return !this.#opened.has(id)
-    return this.#keys.answersFetch(message) && !this.#completed.has(id)
+    if (this.#keys.answersFetch(message)) return !this.#completed.has(id)
+    const isAnswer = type === MESSAGE.values || type === MESSAGE.end
+    return isAnswer && this.#stopped.has(id) && atMs > this.#atMs
   }
 }
 

@@ -1,6 +1,6 @@
 /** Recordings that include the node's close. The replayed node stays open. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { type Observable, merge, noop, tap } from 'rxjs'
+import { type Observable, firstValueFrom, from, map, merge, noop, tap } from 'rxjs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import * as rx from '../../../src/index.ts'
@@ -106,6 +106,52 @@ describe.each([
   })
 })
 
+it('ignores a plain send that a message causes after the close', async () => {
+  const [one, two] = openPair()
+  const forwarding = (node: rx.Mailbox) =>
+    onOrders(node, (order) => node.outbox.next({ pid: 2, msg: order }))
+  forwarding(one).subscribe()
+  rx.publishOne(two, Orders, 'a', 1)
+  await firstValueFrom(two.inbox)
+  const closed = one.close()
+  rx.publishOne(two, Orders, 'a', 2)
+  await closed
+  await two.close()
+  expect(typesIn(one, 'received').filter((type) => type === MESSAGE.publish)).toHaveLength(2)
+  expect(replayRecording(one.recording()!, forwarding)).toMatchObject({ same: true, reasons: [] })
+})
+
+describe('a call that finishes during the close', () => {
+  /** Replies when an order arrives. */
+  const waiting = (publishes: boolean) => (node: rx.Mailbox) =>
+    rx.handle(node, Ask, () => onOrders(node, () => publishes && rx.publishOne(node, Echoes, 'a', 0)).pipe(map(({ msg }) => msg)), { offer: true })
+
+  /** Records that call, and a second one that the closing node refuses. */
+  async function record() {
+    const [one, two] = openPair()
+    waiting(false)(one).subscribe()
+    rx.listen(two, Echoes).subscribe()
+    const reply = firstValueFrom(rx.request(two, rx.oneOf(), Ask, 1))
+    await until(() => one.stats().flow?.streamsServed === 1)
+    const closed = one.close()
+    rx.request(two, rx.oneOf(), Ask, 2).subscribe({ error: noop })
+    await until(() => typesIn(one, 'sent').includes(MESSAGE.refuse))
+    rx.publishOne(two, Orders, 'a', 7)
+    await reply
+    await closed
+    await two.close()
+    return one.recording()!
+  }
+
+  it('is no difference, and neither is a call that is refused meanwhile', async () => {
+    expect(replayRecording(await record(), waiting(false))).toMatchObject({ same: true, reasons: [] })
+  })
+
+  it('shows what it publishes in addition', async () => {
+    expect(replayRecording(await record(), waiting(true)).sends.added).toHaveLength(1)
+  })
+})
+
 describe('a fetch of retained messages', () => {
   afterEach(() => void vi.restoreAllMocks())
   const pricing = (node: rx.Mailbox) =>
@@ -142,6 +188,22 @@ describe('a fetch of retained messages', () => {
     serve.mockRestore()
     expect(typesIn(one, 'sent')).not.toContain(MESSAGE.end)
     expect(replayRecording(one.recording()!, pricing)).toMatchObject({ same: true, reasons: [] })
+  })
+
+  it('is a difference if it was complete, and now has more values', async () => {
+    const opening = (subjects: string[]) => (node: rx.Mailbox) =>
+      merge(
+        rx.listen(node, Prices),
+        from(subjects).pipe(tap((subject) => rx.publishOne(node, Prices, subject, 0))),
+      )
+    const [one, two] = openPair()
+    opening(['a'])(one).subscribe()
+    await firstValueFrom(rx.listen(two, Prices))
+    await until(() => typesIn(one, 'sent').includes(MESSAGE.end))
+    await one.close()
+    await two.close()
+    expect(replayRecording(one.recording()!, opening(['a'])).same).toBe(true)
+    expect(replayRecording(one.recording()!, opening(['a', 'b'])).same).toBe(false)
   })
 
   it('is a difference if it would get the answer to a recorded one', async () => {
