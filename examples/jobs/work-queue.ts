@@ -33,6 +33,8 @@ const CONCURRENCY = 16
 const TIMEOUT_MS = 60_000
 /** A task gets five attempts. The count starts anew when the dispatcher moves. */
 const RETRIES = { count: 4, baseMs: 1_000 }
+/** How many characters of an error the record of a failure keeps. */
+const ERROR_LENGTH = 1_000
 
 /** Runs tasks on this node while you are subscribed. `signal` aborts when an attempt is given up. */
 export function worker(
@@ -65,6 +67,9 @@ export function workQueue(node: ClusterNode, store: Store) {
 
   /** Resolves once the task is on disk, or with false if a task with this id is waiting or running. */
   async function add(id: string, task: Task): Promise<boolean> {
+    // This throws if the task is so large, or its id so long, that its failure could not be recorded.
+    const longestError = '€'.repeat(ERROR_LENGTH)
+    failures.preparePut(`${id}/${Number.MAX_SAFE_INTEGER}`, { task, error: longestError })
     const { isDone } = await tasks.cas(id, { ifRevision: 0 }, task)
     return isDone
   }
@@ -104,7 +109,7 @@ export function workQueue(node: ClusterNode, store: Store) {
    */
   function setAside(entry: StoreEntry<Task>, error: unknown): Observable<unknown> {
     const key = `${entry.key}/${entry.revision}`
-    const failure = { task: entry.value, error: String(error) }
+    const failure = { task: entry.value, error: String(error).slice(0, ERROR_LENGTH) }
     return defer(() => remove(entry, failures.preparePut(key, failure))).pipe(
       catchError((refusal) => {
         if (!isClusterError(refusal, 'STORE_FULL', 'INVALID_ARGUMENT')) throw refusal

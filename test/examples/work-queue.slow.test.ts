@@ -163,3 +163,12 @@ it('keeps a failed task without running it again if the store has no room for it
     expect(logged).toHaveBeenCalledOnce()
   }, 100)
 })
+
+it.each([
+  ['id', 'x'.repeat(1_010), 'poison'],
+  ['text', 'bad', 'x'.repeat(2 ** 20 - 100)],
+])('refuses a task whose %s leaves no room for the record of a failure', (_, id, text) =>
+  withQueue(async ({ add, keys }) => {
+    await expect(add([id], text)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    expect(await keys('')).toEqual([])
+  }))
