@@ -7,17 +7,18 @@ import { describe, expect, it } from 'vitest'
 import { captureLog, clientOf, listening, simulated, upTo } from './simulated.ts'
 
 const EVENTS = 300
+const sorted = (...instances: { heard: unknown[] }[]) => instances.flatMap(({ heard }) => heard as number[]).toSorted((a, b) => a - b)
 
-/** Starts node 2 with a backlog, which it can finish by itself within its grace period. */
-async function backlogged(world: AsyncWorld, valueOf = (index: number): unknown => index) {
+/** Starts node 2 with a backlog. By default, it can finish that by itself within its grace period. */
+async function backlogged(world: AsyncWorld, { dataOf = (index: number): unknown => index, handlerMs = 10 } = {}) {
   const heard: unknown[] = []
   const options = { service: 'billing', maxConcurrentEvents: 1, gracePeriod: 4_500 }
   const server = world.as(2, (node) => new ClusterServer({ node, ...options }))
-  const handle = (value: unknown) => firstValueFrom(timer(10)).then(() => heard.push(value))
+  const handle = (value: unknown) => firstValueFrom(timer(handlerMs)).then(() => heard.push(value))
   server.addHandler('mail', handle, true)
   world.as(2, () => server.listen(() => {}))
   const { emit } = clientOf(world, { service: 'billing' })
-  await Promise.all(upTo(EVENTS).map((index) => emit('mail', valueOf(index))))
+  await Promise.all(upTo(EVENTS).map((index) => emit('mail', dataOf(index))))
   return { heard, close: () => world.as(2, () => server.close()) }
 }
 
@@ -38,8 +39,7 @@ describe.each([1, 2, 3])('if the only receiver closes after %i ms', (delayMs) =>
       await world.as(3, () => receiver.server.close())
       await world.as(3, (node) => node.close())
       await closed
-      const all = [...closing.heard, ...receiver.heard] as number[]
-      expect([all.toSorted((a, b) => a - b), logged]).toEqual([upTo(EVENTS), []])
+      expect([sorted(closing, receiver), logged]).toEqual([upTo(EVENTS), []])
     }),
   )
 })
@@ -47,12 +47,32 @@ describe.each([1, 2, 3])('if the only receiver closes after %i ms', (delayMs) =>
 it('runs an event itself that is too large for the receiver', () =>
   simulated(async (world) => {
     const logged = captureLog()
-    const valueOf = (index: number) => (index === 200 ? 'x'.repeat(9_000) : index)
-    const closing = await backlogged(world, valueOf)
+    const dataOf = (index: number) => (index === 200 ? 'x'.repeat(9_000) : index)
+    const closing = await backlogged(world, { dataOf })
     await world.as(3, () => createNode('cluster.json', 3, { maxMessageBytes: 4_096 }))
     const receiver = listening(world, 3, 'mail')
     await world.sleep(500)
     await closing.close()
     expect(receiver.heard).not.toEqual([])
-    expect([new Set([...closing.heard, ...receiver.heard]), logged]).toEqual([new Set(upTo(EVENTS).map(valueOf)), []])
+    expect([new Set([...closing.heard, ...receiver.heard]), logged]).toEqual([new Set(upTo(EVENTS).map(dataOf)), []])
+  }))
+
+it('goes on after a short outage of its receiver, whose only slot a long request has taken', () =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const closing = await backlogged(world, { handlerMs: 100 })
+    await world.as(3, () => createNode('cluster.json', 3, { maxStreams: 8 }))
+    const receiver = listening(world, 3, 'mail', {}, { concurrency: 1 })
+    receiver.server.addHandler('report', () => firstValueFrom(timer(20_000)))
+    await world.sleep(500)
+    const closed = closing.close()
+    await world.sleep(5)
+    const { client } = clientOf(world, { service: 'billing' })
+    world.as(1, () => client.send('report', 1).subscribe({ error() {} }))
+    await world.sleep(5)
+    world.pause(3)
+    await world.sleep(500)
+    world.resume(3)
+    await closed
+    expect([sorted(closing, receiver), logged]).toEqual([upTo(EVENTS), []])
   }))

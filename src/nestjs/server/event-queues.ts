@@ -2,7 +2,6 @@
 import { BehaviorSubject, type Observable } from 'rxjs'
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { EVENT_BYTES } from '../shared/event-window.ts'
-import type { Pid } from '../../common/model/pid.ts'
 import type { Packet } from '../shared/service.ts'
 import type { HandledCall } from './handled-call.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
@@ -98,17 +97,16 @@ export class EventQueues {
 
   /**
    * Removes the first waiting event that another instance can take.
-   * @returns the event, that instance, and a callback that drops or requeues the event
+   * @returns the event, and a callback that drops or requeues it
    */
   lend(
-    targetOf: (packet: Packet) => Pid | undefined,
-  ): readonly [WaitingEvent, Pid, (isGone: boolean) => void] | undefined {
+    mayLeave: (packet: Packet) => boolean,
+  ): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
     for (const queue of this.#queues.values()) {
       for (let next = queue.waiting.at(0); next?.confirm; next = queue.waiting.at(0)) {
-        const target = targetOf(next.packet)
-        if (target !== undefined) {
+        if (mayLeave(next.packet)) {
           const event = this.#shift(queue, queue.waiting)
-          return [event, target, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
+          return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
         }
         queue.staying.push(queue.waiting.shift() as WaitingEvent)
       }

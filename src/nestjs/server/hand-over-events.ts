@@ -5,7 +5,6 @@
 import {
   EMPTY,
   Observable,
-  Subscription,
   defer,
   distinct,
   expand,
@@ -20,15 +19,15 @@ import {
   throttleTime,
   timer,
 } from 'rxjs'
-import { countIn } from '../../common/base/count-in.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { defaultScheduler } from '../../common/runtime/system.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import { flowOf } from '../../services/flow/flow.ts'
 import { observe } from '../../services/flow/observe.ts'
+import { oneOf } from '../../services/flow/one-of.ts'
 import { providers } from '../../services/flow/providers.ts'
-import { ATTEMPTS_MAX, type CallSetup } from '../../services/flow/streams/calling/call-setup.ts'
+import type { CallPolicy } from '../../services/flow/streams/calling/call-setup.ts'
 import { GRACE_MS } from '../../services/flow/tuning.ts'
 import { RouteWatch } from '../shared/route-watch.ts'
 import type { Routes } from '../shared/routes.ts'
@@ -44,7 +43,19 @@ import type { EventQueues } from './event-queues.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
-const TIMING: Timing = { timeoutMs: 5_000, graceMs: GRACE_MS }
+/**
+ * The timeout limits only the wait for an instance. It is short, because the closing server cannot
+ * run an event while its call waits.
+ */
+const TIMING: Timing = { timeoutMs: PAUSE_MS, graceMs: GRACE_MS }
+const POLICY: Omit<CallPolicy, 'avoids'> = {
+  waitsIfBusy: false,
+  outlastsTimeout: true,
+  avoidsStrictly: true,
+  isSheddable: false,
+  needsContext: false,
+  isFailure: () => false,
+}
 const PROBE_TEXT = JSON.stringify({ pattern: PROBE } satisfies Packet)
 
 /**
@@ -65,7 +76,6 @@ export function handOverEvents(
   const watch = new RouteWatch(node)
   let instances: readonly Pid[] = []
   const answering = new Set<Pid>()
-  const inFlightTo = new Map<Pid, number>()
   let inFlight = 0
 
   // Ignore a failed probe: the events are still queued here.
@@ -76,54 +86,50 @@ export function handOverEvents(
       watch.follow()
       return observe(node, pid, defined.stream, PROBE_TEXT)
     }).pipe(
-      tap({ next: () => answering.add(pid), error: () => answering.delete(pid) }),
+      tap({
+        next: () => answering.add(pid),
+        error: (error) => {
+          // The events in flight can leave no room for a probe, although the instance answers.
+          if (!isClusterError(error, 'OVERLOADED')) answering.delete(pid)
+        },
+      }),
       onErrorResumeNextWith(),
       repeat({ delay: () => timer(PAUSE_MS, defaultScheduler) }),
     )
-  /** Returns the instance with the fewest events in flight, among those that may get an event. */
-  const targetOf = (packet: Packet): Pid | undefined =>
-    instances
-      .filter((pid) => answering.has(pid) && canHandle(watch.current, service, pid, packet))
-      .toSorted((a, b) => (inFlightTo.get(a) ?? 0) - (inFlightTo.get(b) ?? 0))[0]
-  const count = (pid: Pid, change: number): void => {
-    inFlight += change
-    countIn(inFlightTo, pid, change)
+  const mayGet = (pid: Pid, packet: Packet): boolean =>
+    answering.has(pid) && canHandle(watch.current, service, pid, packet)
+  const mayLeave = (packet: Packet): boolean =>
+    !flow.isEnded && instances.some((pid) => mayGet(pid, packet))
+  // Call `oneOf`, and not a pid, so that an event moves on if its instance closes before reading it.
+  const send = (value: string, packet: Packet): Observable<unknown> => {
+    const avoids = (): Set<Pid> => new Set(instances.filter((pid) => !mayGet(pid, packet)))
+    const policy = { ...POLICY, avoids }
+    const setup = callSetup(defined, { target: oneOf(), value }, undefined, TIMING, policy)
+    return flow.calls.call(setup).pipe(failAtOtherQueue)
   }
 
-  /** Tries to hand over one event, and emits when that has ended. It is empty if none can leave. */
+  /** Hands over one event, and emits if that succeeded. */
   const one = new Observable<void>((subscriber) => {
-    const lent = inFlight < IN_FLIGHT_MAX && !flow.isEnded ? queues.lend(targetOf) : undefined
+    const lent = inFlight < IN_FLIGHT_MAX ? queues.lend(mayLeave) : undefined
     if (lent === undefined) return subscriber.complete()
-    const [{ text, confirm }, target, settle] = lent
-    // Call a pid, because `oneOf` would keep the event, or move it to a stalled instance, if its
-    // target closed.
-    const setup = callSetup(defined, { target, value: text }, undefined, TIMING)
-    let isUnread = false
-    count(target, 1)
-    const loan = new Subscription(() => settle(!isUnread))
-    subscriber.add(loan)
-    return flow.calls
-      .call(setup)
-      .pipe(failAtOtherQueue)
-      .subscribe({
-        complete: () => {
-          count(target, -1)
-          confirm?.()
-          subscriber.next()
-          subscriber.complete()
-        },
-        error: (error: unknown) => {
-          count(target, -1)
-          // Wait for the next probe, or an event that keeps failing would be sent in a loop.
-          answering.delete(target)
-          isUnread = hasNotRun(setup, error)
-          if (!isUnread) onFailed(error)
-          // Requeue the event first, so that another instance can get it at once.
-          loan.unsubscribe()
-          subscriber.next()
-          subscriber.complete()
-        },
-      })
+    const [{ text, packet, confirm }, settle] = lent
+    let isRefused = false
+    inFlight++
+    subscriber.add(() => settle(!isRefused))
+    return send(text, packet).subscribe({
+      complete: () => {
+        inFlight--
+        confirm?.()
+        subscriber.next()
+        subscriber.complete()
+      },
+      error: (error: unknown) => {
+        inFlight--
+        isRefused = isClusterError(error, 'NOT_SERVED', 'OVERLOADED', 'NOT_DELIVERED')
+        if (!isRefused) onFailed(error)
+        subscriber.complete()
+      },
+    })
   })
 
   const answers = providers(node, defined.stream).pipe(
@@ -140,13 +146,6 @@ export function handOverEvents(
     ignoreElements(),
     finalize(() => watch.release()),
   )
-}
-
-/** Returns whether a failed call was refused, or was never read by its instance. */
-function hasNotRun({ attempts }: CallSetup, error: unknown): boolean {
-  if (isClusterError(error, 'NOT_SERVED', 'OVERLOADED', 'NOT_DELIVERED')) return true
-  // A call uses up an attempt only if it may have run.
-  return isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT') && attempts.left === ATTEMPTS_MAX
 }
 
 /**

@@ -120,11 +120,12 @@ export class Balancer {
   }
 
   /**
-   * Returns the providers that the call's policy avoids, unless that is all of them. The call would
-   * then wait forever, although any provider could answer it.
+   * Returns the providers that the call's policy avoids, unless that is all of them and the policy
+   * is not strict. The call would then wait forever, although any provider could answer it.
    */
   #skippedBy({ policy }: CallSetup): ReadonlySet<Pid> | undefined {
     const pids = policy?.avoids?.()
+    if (policy?.avoidsStrictly === true) return pids
     return pids && [...this.offers.keys()].some((pid) => !pids.has(pid)) ? pids : undefined
   }
 

@@ -89,9 +89,12 @@ export interface CallPolicy {
   /** Whether values must be emitted in the async context of the subscription. */
   readonly needsContext: boolean
   /**
-   * Returns any providers to avoid. They get the call only if no other provider offers the service.
+   * Returns any providers to avoid. By default, they get the call if no other provider offers the
+   * service.
    */
   readonly avoids: (() => ReadonlySet<Pid> | undefined) | undefined
+  /** Whether the call waits instead of going to an avoided provider, even if there is no other. */
+  readonly avoidsStrictly?: true | undefined
   /** Returns whether an encoded value reports an error of the handler. */
   isFailure(cell: Bytes): boolean
 }
