@@ -6,8 +6,8 @@ import { isCount } from '../../common/base/fields.ts'
 import { FEATURE, MESSAGE, type Message } from '../../services/flow/association/packet.ts'
 import { type MessageKeys, opensFetch } from './message-keys.ts'
 
-/** The types of the messages that can end a call without success. */
-const STOPS = new Set<unknown>([MESSAGE.refuse, MESSAGE.abort, MESSAGE.end])
+/** The types of the messages by which a node refuses a call, or stops its handler. */
+const STOPS = new Set<unknown>([MESSAGE.refuse, MESSAGE.abort])
 
 /** The fields of a sent message, and the time of its packet. */
 export interface TimedMessage {
