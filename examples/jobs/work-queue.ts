@@ -109,7 +109,10 @@ export function workQueue(node: ClusterNode, store: Store) {
    */
   function setAside(entry: StoreEntry<Task>, error: unknown): Observable<unknown> {
     const key = `${entry.key}/${entry.revision}`
-    const failure = { task: entry.value, error: String(error).slice(0, ERROR_LENGTH) }
+    const failure = {
+      task: entry.value,
+      error: String(error).slice(0, ERROR_LENGTH).toWellFormed(),
+    }
     return defer(() => remove(entry, failures.preparePut(key, failure))).pipe(
       catchError((refusal) => {
         if (!isClusterError(refusal, 'STORE_FULL', 'INVALID_ARGUMENT')) throw refusal

@@ -39,6 +39,7 @@ async function withQueue(body: (queue: Queue) => Promise<void>, maxStoreBytes?: 
       started.push(id)
       await sleep(500, undefined, { signal })
       if (text === 'poison') throw Object.assign(new Error('no such address'), { code: 'BOUNCED' })
+      if (text === 'verbose') throw Object.assign(new Error(`${id}${'😀'.repeat(600)}`), { code: 'BOUNCED' })
       done.push(id)
     }).subscribe()
   }
@@ -171,4 +172,12 @@ it.each([
   withQueue(async ({ add, keys }) => {
     await expect(add([id], text)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     expect(await keys('')).toEqual([])
+  }))
+
+it('records a failure whose long message it must cut within a character', () =>
+  withQueue(async ({ world, add, keys }) => {
+    // The messages begin with the ids, so one of the two is cut between a pair of surrogates.
+    await add(['a', 'bb'], 'verbose')
+    await world.sleep(120_000)
+    expect([await keys('tasks/waiting/'), await keys('tasks/failed/')]).toEqual([[], [expect.any(String), expect.any(String)]])
   }))
