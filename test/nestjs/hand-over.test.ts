@@ -10,14 +10,14 @@ const EVENTS = 300
 const sorted = (...instances: { heard: unknown[] }[]) => instances.flatMap(({ heard }) => heard as number[]).toSorted((a, b) => a - b)
 
 /** Starts node 2 with a backlog. By default, it can finish that by itself within its grace period. */
-async function backlogged(world: AsyncWorld, { dataOf = (index: number): unknown => index, handlerMs = 10 } = {}) {
+async function backlogged(world: AsyncWorld, { dataOf = (index: number): unknown => index, handlerMs = 10, client = { service: 'billing' } as object } = {}) {
   const heard: unknown[] = []
   const options = { service: 'billing', maxConcurrentEvents: 1, gracePeriod: 4_500 }
   const server = world.as(2, (node) => new ClusterServer({ node, ...options }))
   const handle = (value: unknown) => firstValueFrom(timer(handlerMs)).then(() => heard.push(value))
   server.addHandler('mail', handle, true)
   world.as(2, () => server.listen(() => {}))
-  const { emit } = clientOf(world, { service: 'billing' })
+  const { emit } = clientOf(world, client)
   await Promise.all(upTo(EVENTS).map((index) => emit('mail', dataOf(index))))
   return { heard, close: () => world.as(2, () => server.close()) }
 }
@@ -73,6 +73,21 @@ it('goes on after a short outage of its receiver, whose only slot a long request
     world.pause(3)
     await world.sleep(500)
     world.resume(3)
+    await closed
+    expect([sorted(closing, receiver), logged]).toEqual([upTo(EVENTS), []])
+  }))
+
+it.each([2, 3, 4])('gives no event to a new instance without its pattern, if the receiver closes after %i ms', (delayMs) =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const closing = await backlogged(world, { client: {} })
+    const receiver = listening(world, 3, 'mail')
+    await world.sleep(100)
+    const closed = closing.close()
+    await world.sleep(delayMs)
+    void world.as(3, () => receiver.server.close())
+    await world.sleep(30)
+    listening(world, 4, 'other')
     await closed
     expect([sorted(closing, receiver), logged]).toEqual([upTo(EVENTS), []])
   }))

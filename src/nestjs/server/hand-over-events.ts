@@ -48,12 +48,12 @@ const PAUSE_MS = 100
  * run an event while its call waits.
  */
 const TIMING: Timing = { timeoutMs: PAUSE_MS, graceMs: GRACE_MS }
-const POLICY: Omit<CallPolicy, 'avoids'> = {
+const POLICY: CallPolicy = {
   waitsIfBusy: false,
   outlastsTimeout: true,
-  avoidsStrictly: true,
   isSheddable: false,
   needsContext: false,
+  avoids: undefined,
   isFailure: () => false,
 }
 const PROBE_TEXT = JSON.stringify({ pattern: PROBE } satisfies Packet)
@@ -102,8 +102,7 @@ export function handOverEvents(
     !flow.isEnded && instances.some((pid) => mayGet(pid, packet))
   // Call `oneOf`, and not a pid, so that an event moves on if its instance closes before reading it.
   const send = (value: string, packet: Packet): Observable<unknown> => {
-    const avoids = (): Set<Pid> => new Set(instances.filter((pid) => !mayGet(pid, packet)))
-    const policy = { ...POLICY, avoids }
+    const policy = { ...POLICY, allows: (pid: Pid): boolean => mayGet(pid, packet) }
     const setup = callSetup(defined, { target: oneOf(), value }, undefined, TIMING, policy)
     return flow.calls.call(setup).pipe(failAtOtherQueue)
   }

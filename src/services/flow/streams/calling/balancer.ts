@@ -80,12 +80,13 @@ export class Balancer {
     this.results.judgeOpenStreams(nowMs)
     const avoided = this.#avoidedBy(setup, availability)
     const skipped = this.#skippedBy(setup)
+    const allows = setup.policy?.allows
     let best: Offer | undefined
     let bestRank = Infinity
     let bestLoad = Infinity
     let hasWorking = false
     for (const offer of this.offers.values()) {
-      if (skipped?.has(offer.pid) === true) continue
+      if (skipped?.has(offer.pid) === true || allows?.(offer.pid) === false) continue
       const state = availability(offer)
       if (state !== 'away' && offer.reputation.ejectedAs !== 'failing') hasWorking = true
       if (state !== 'ready' || !offer.hasFreeSlot || avoided?.has(offer) === true) continue
@@ -120,12 +121,11 @@ export class Balancer {
   }
 
   /**
-   * Returns the providers that the call's policy avoids, unless that is all of them and the policy
-   * is not strict. The call would then wait forever, although any provider could answer it.
+   * Returns the providers that the call's policy avoids, unless that is all of them. The call would
+   * then wait forever, although any provider could answer it.
    */
   #skippedBy({ policy }: CallSetup): ReadonlySet<Pid> | undefined {
     const pids = policy?.avoids?.()
-    if (policy?.avoidsStrictly === true) return pids
     return pids && [...this.offers.keys()].some((pid) => !pids.has(pid)) ? pids : undefined
   }
 

@@ -89,17 +89,16 @@ export interface CallPolicy {
   /** Whether values must be emitted in the async context of the subscription. */
   readonly needsContext: boolean
   /**
-   * Returns any providers to avoid. By default, they get the call if no other provider offers the
-   * service.
+   * Returns any providers to avoid. They get the call only if no other provider offers the service.
    */
   readonly avoids: (() => ReadonlySet<Pid> | undefined) | undefined
-  /** Whether the call waits instead of going to an avoided provider, even if there is no other. */
-  readonly avoidsStrictly?: true | undefined
+  /** Returns whether a provider may get the call. The call waits while none may. */
+  readonly allows?: ((pid: Pid) => boolean) | undefined
   /** Returns whether an encoded value reports an error of the handler. */
   isFailure(cell: Bytes): boolean
 }
 
 /** Returns whether a call avoids some providers, in which case later calls may overtake it. */
 export function isChoosy({ history, policy }: CallSetup): boolean {
-  return (history?.rejectedBy ?? policy?.avoids?.()) !== undefined
+  return (history?.rejectedBy ?? policy?.allows ?? policy?.avoids?.()) !== undefined
 }
