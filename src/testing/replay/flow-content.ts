@@ -69,7 +69,6 @@ export class PacketReader {
 
 /**
  * Compares the recorded and replayed packets sent to one peer.
- * @param endMs the result of `endTimeOf`
  * @returns the envelopes whose content differs
  */
 export function compareFlow(
@@ -77,7 +76,6 @@ export function compareFlow(
   pid: Pid,
   recorded: readonly SentEvent[],
   replayed: readonly SentEvent[],
-  endMs: number,
 ): Differences<SentEvent> {
   const keys = new MessageKeys(recording, messagesFrom(pid, recording))
   const [before, now] = [itemsIn(recorded, recording, keys), itemsIn(replayed, recording, keys)]
@@ -86,21 +84,26 @@ export function compareFlow(
     before,
     now,
     ({ lane, key }) => `${lane} ${key}`,
-    ({ message, event: { atMs } }) => atMs > endMs || close.prevents(message, atMs),
+    ({ message, event }) => close.prevents(message, event.atMs),
   )
   return { missing: eventsOf(missing), added: eventsOf(added) }
 }
 
 /**
- * Returns when the recorded node ended its streams, services, topics and presence at its close, or
- * Infinity if it did not. The replayed node stays open, so it also reacts to what came later.
+ * Returns the recording without the packets that arrived after the node's `bye`. The closing node
+ * has ignored them, but the replayed node stays open, and would react to them.
  */
-export function endTimeOf(recording: Recording): number {
-  const sent = recording.events.flatMap((event) =>
-    event.type === 'sent' && isFlow(event) ? event : [],
+export function withoutIgnoredPackets(recording: Recording): Recording {
+  const packets = new PacketReader(recording)
+  const isBye = ({ fields: [type] }: Message): boolean => type === MESSAGE.bye
+  const byeIndex = recording.events.findIndex(
+    (event) => event.type === 'sent' && isFlow(event) && packets.read(event).some(isBye),
   )
-  const bye = timedMessagesIn(sent, recording).find(({ fields: [type] }) => type === MESSAGE.bye)
-  return bye?.atMs ?? Infinity
+  if (byeIndex < 0) return recording
+  const events = recording.events.filter(
+    (event, index) => index < byeIndex || event.type !== 'received' || !isFlow(event),
+  )
+  return { ...recording, events }
 }
 
 /**

@@ -10,7 +10,7 @@ import { ReplayWorld } from './replay-world.ts'
 import { A_FUNCTION, checkArgument, checkOptions } from '../../common/model/check-arguments.ts'
 import { A_SEED } from '../simulation/check-options.ts'
 import { checkRecording } from '../../node/recording/check-recording.ts'
-import { type Differences, differencesOf, unexpectedDifferencesOf } from './differences.ts'
+import { type Differences, differencesOf } from './differences.ts'
 import { inVirtualTime } from '../simulation/time/in-virtual-time.ts'
 import { allPeersIn, peerIncarnationsOf } from './peer-incarnations.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
@@ -18,7 +18,7 @@ import { transportOf } from '../../common/model/endpoint.ts'
 import { withHandlerObserver } from '../../common/ports/handler-observer.ts'
 import type { Flow } from '../../services/flow/flow.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
-import { compareFlow, endTimeOf, flowLimitsOf, isFlow } from './flow-content.ts'
+import { compareFlow, flowLimitsOf, isFlow, withoutIgnoredPackets } from './flow-content.ts'
 import { messageKey, userChannelOf } from './reply-ids.ts'
 
 const BUS_UNRECORDED =
@@ -43,8 +43,8 @@ export interface Replay {
    * Differences in what was sent to each peer, in order. Times are not compared. Neither is
    * `msgId`, because one extra message would change all later ids. For streams, services, topics
    * and presence, the values and completions are compared, and the packets that contain a
-   * difference are listed. The replayed node stays open, so `added` omits what the recorded node
-   * could no longer send because it was closing.
+   * difference are listed. `added` omits answers to the calls that the recorded node refused or
+   * stopped while it was closing, and fetches of retained messages that it left unfinished.
    */
   readonly sends: Differences<SentEvent>
   /**
@@ -97,7 +97,10 @@ export function replayRecording(
   checkRecording('replayRecording', recording)
   checkArgument('replayRecording', 'protocol', protocol, A_FUNCTION)
   checkOptions('replayRecording', options, { optional: { seed: A_SEED } })
-  const { seed = 1 } = options
+  return replay(withoutIgnoredPackets(recording), protocol, options.seed ?? 1)
+}
+
+function replay(recording: Recording, protocol: Protocol, seed: number): Replay {
   const { events, dropped, peers } = recording
   const startMs = dropped === 0 ? 0 : (events[0]?.atMs ?? 0)
   const world = new ReplayWorld(recording, seed, startMs)
@@ -187,19 +190,12 @@ function compareSends(
   replayed: readonly SentEvent[],
 ): Differences<SentEvent> {
   const receivers = new Set([...recorded, ...replayed].map(({ to }) => to))
-  const endMs = endTimeOf(recording)
-  const isAfterEnd = ({ atMs }: SentEvent): boolean => atMs > endMs
   const byReceiver = [...receivers].flatMap((pid) => {
     const isEnvelope = (event: SentEvent): boolean => event.to === pid && !isFlow(event)
     const isPacket = (event: SentEvent): boolean => event.to === pid && isFlow(event)
     return [
-      unexpectedDifferencesOf(
-        recorded.filter(isEnvelope),
-        replayed.filter(isEnvelope),
-        messageKey,
-        isAfterEnd,
-      ),
-      compareFlow(recording, pid, recorded.filter(isPacket), replayed.filter(isPacket), endMs),
+      differencesOf(recorded.filter(isEnvelope), replayed.filter(isEnvelope), messageKey),
+      compareFlow(recording, pid, recorded.filter(isPacket), replayed.filter(isPacket)),
     ]
   })
   const byTime = (a: SentEvent, b: SentEvent): number => a.atMs - b.atMs

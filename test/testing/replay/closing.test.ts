@@ -97,8 +97,8 @@ it('ignores a plain send that a message causes after the close', () => {
 })
 
 describe('a call that finishes during the close', () => {
-  const slowly = (reply: (node: rx.Mailbox) => number): Protocol => (node) =>
-    rx.handle(node, Ask, () => timer(100).pipe(map(() => reply(node))), { offer: true, failed: noop })
+  const slowly = (reply: (node: rx.Mailbox) => number, ms = 100): Protocol => (node) =>
+    rx.handle(node, Ask, () => timer(ms).pipe(map(() => reply(node))), { offer: true, failed: noop })
   const replying = slowly(() => 0)
 
   it('is no difference, and neither is a call that is refused meanwhile', () => {
@@ -117,8 +117,8 @@ describe('a call that finishes during the close', () => {
     expect([failing, replying].map((one) => replayRecording(recording, one).same)).toEqual([true, false])
   })
 
-  it('shows what it publishes in addition', () => {
-    const publishing = slowly((node) => (rx.publishOne(node, Echoes, 'a', 0), 0))
+  it.each([100, 101])('shows what it publishes in addition, if it takes %i ms', (ms) => {
+    const publishing = slowly((node) => (rx.publishOne(node, Echoes, 'a', 0), 0), ms)
     const recording = record(replying, sendingTwice(ask))
     expect([replying, publishing].map((one) => replayRecording(recording, one).same)).toEqual([true, false])
   })
