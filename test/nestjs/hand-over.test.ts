@@ -91,3 +91,18 @@ it.each([2, 3, 4])('gives no event to a new instance without its pattern, if the
     await closed
     expect([sorted(closing, receiver), logged]).toEqual([upTo(EVENTS), []])
   }))
+
+it('runs the events itself that wait for an instance when its node closes', () =>
+  simulated(async (world) => {
+    const logged = captureLog()
+    const closing = await backlogged(world)
+    const receiver = listening(world, 3, 'mail')
+    await world.sleep(100)
+    const closed = closing.close()
+    await world.sleep(2)
+    void world.as(3, () => receiver.server.close())
+    await world.sleep(30)
+    void world.as(2, (node) => node.close())
+    await closed
+    expect([sorted(closing, receiver), logged]).toEqual([upTo(EVENTS), []])
+  }))

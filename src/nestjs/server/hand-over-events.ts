@@ -27,6 +27,7 @@ import { flowOf } from '../../services/flow/flow.ts'
 import { observe } from '../../services/flow/observe.ts'
 import { oneOf } from '../../services/flow/one-of.ts'
 import { providers } from '../../services/flow/providers.ts'
+import type { Call } from '../../services/flow/streams/calling/call.ts'
 import type { CallPolicy } from '../../services/flow/streams/calling/call-setup.ts'
 import { GRACE_MS } from '../../services/flow/tuning.ts'
 import { RouteWatch } from '../shared/route-watch.ts'
@@ -57,6 +58,11 @@ const POLICY: CallPolicy = {
   isFailure: () => false,
 }
 const PROBE_TEXT = JSON.stringify({ pattern: PROBE } satisfies Packet)
+
+/** Receives the call that hands over an event. */
+interface Sent {
+  latest?: Call | undefined
+}
 
 /**
  * Sends the waiting events to instances that have answered a probe, because an event that goes to a
@@ -101,10 +107,12 @@ export function handOverEvents(
   const mayLeave = (packet: Packet): boolean =>
     !flow.isEnded && instances.some((pid) => mayGet(pid, packet))
   // Call `oneOf`, and not a pid, so that an event moves on if its instance closes before reading it.
-  const send = (value: string, packet: Packet): Observable<unknown> => {
+  const send = (value: string, packet: Packet, sent: Sent): Observable<unknown> => {
     const policy = { ...POLICY, allows: (pid: Pid): boolean => mayGet(pid, packet) }
     const setup = callSetup(defined, { target: oneOf(), value }, undefined, TIMING, policy)
-    return flow.calls.call(setup).pipe(failAtOtherQueue)
+    return new Observable((subscriber) => flow.calls.start(setup, subscriber, sent)).pipe(
+      failAtOtherQueue,
+    )
   }
 
   /** Hands over one event, and emits if that succeeded. */
@@ -112,10 +120,11 @@ export function handOverEvents(
     const lent = inFlight < IN_FLIGHT_MAX ? queues.lend(mayLeave) : undefined
     if (lent === undefined) return subscriber.complete()
     const [{ text, packet, confirm }, settle] = lent
+    const sent: Sent = {}
     let isRefused = false
     inFlight++
     subscriber.add(() => settle(!isRefused))
-    return send(text, packet).subscribe({
+    return send(text, packet, sent).subscribe({
       complete: () => {
         inFlight--
         confirm?.()
@@ -124,7 +133,8 @@ export function handOverEvents(
       },
       error: (error: unknown) => {
         inFlight--
-        isRefused = isClusterError(error, 'NOT_SERVED', 'OVERLOADED', 'NOT_DELIVERED')
+        const isUnread = sent.latest?.takenBy === undefined
+        isRefused = isUnread || isClusterError(error, 'NOT_SERVED', 'OVERLOADED')
         if (!isRefused) onFailed(error)
         subscriber.complete()
       },
