@@ -9,6 +9,9 @@ import { type MessageKeys, opensFetch } from './message-keys.ts'
 /** The types of the messages by which a node refuses a call, or stops its handler. */
 const STOPS = new Set<unknown>([MESSAGE.refuse, MESSAGE.abort])
 
+/** How long a busy node may take to start a fetch that the replayed node starts at once. */
+const FETCH_DELAY_MS_MAX = 1_000
+
 /** The fields of a sent message, and the time of its packet. */
 export interface TimedMessage {
   readonly atMs: number
@@ -49,7 +52,7 @@ export class RecordedClose {
   prevents(message: Message, atMs: number): boolean {
     if (this.#atMs === Infinity) return false
     const [type, id] = message.fields
-    if (opensFetch(message)) return !this.#opened.has(id)
+    if (opensFetch(message)) return !this.#opened.has(id) && atMs > this.#atMs - FETCH_DELAY_MS_MAX
     if (this.#keys.answersFetch(message)) return !this.#completed.has(id)
     const isAnswer = type === MESSAGE.values || type === MESSAGE.end
     return isAnswer && this.#stopped.has(id) && atMs > this.#atMs

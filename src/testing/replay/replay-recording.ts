@@ -44,7 +44,7 @@ export interface Replay {
    * `msgId`, because one extra message would change all later ids. For streams, services, topics
    * and presence, the values and completions are compared, and the packets that contain a
    * difference are listed. `added` omits answers to the calls that the recorded node refused or
-   * stopped while it was closing, and fetches of retained messages that it left unfinished.
+   * stopped while it was closing, and fetches of retained messages that the close has cut short.
    */
   readonly sends: Differences<SentEvent>
   /**
@@ -74,6 +74,9 @@ export interface ReplayOptions {
  * the recorded times, each peer sends what the node received from it. All envelopes therefore pass
  * through the link protocol, and receipts, `links` and dead letters come from the production code.
  * Links come up and go down at the recorded times; the state `unresponsive` is not replayed.
+ *
+ * Packets for streams, services, topics and presence are not sent again if they arrived after the
+ * closing node had stopped reading them.
  *
  * The protocol has to reproduce everything else. If the recorded node sent something that was not
  * caused by its inbox, links, peers or timers, that envelope appears in `sends.missing`. If the
