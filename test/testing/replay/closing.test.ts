@@ -1,5 +1,5 @@
 /** Recordings that include the close of node 1. The replayed node stays open. */
-import { type Observable, from, map, merge, mergeMap, noop, tap, timer } from 'rxjs'
+import { type Observable, from, map, merge, noop, tap, timer } from 'rxjs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import * as rx from '../../../src/index.ts'
@@ -165,14 +165,14 @@ describe('a fetch of retained messages', () => {
     expect(protocols.map((one) => replayRecording(recording, one).same)).toEqual([true, false])
   })
 
-  it('is a difference if it is new, and comes long before the close', () => {
-    const quiet: Protocol = (node) => rx.listen(node, Prices, 'a')
-    const fetching: Protocol = (node) => merge(quiet(node), timer(900).pipe(mergeMap(() => rx.listen(node, Prices, 'b'))))
-    const recording = record(quiet, (world) => {
-      listening(world)
+  it('is a difference if the recorded node had over a second to start it', () => {
+    const schedule = vi.spyOn(FetchRounds.prototype, 'schedule').mockImplementation(noop)
+    const recording = record(pricing, (world) => {
+      ordering(world)
       world.run(1_000)
     })
-    expect([quiet, fetching].map((one) => replayRecording(recording, one).same)).toEqual([true, false])
+    schedule.mockRestore()
+    expect(replayRecording(recording, pricing).sends.added).toHaveLength(1)
   })
 
   it('is a difference if it would get the answer to a recorded one', () => {
