@@ -44,10 +44,11 @@ export class RecordedClose {
   }
 
   /**
-   * Returns whether the close explains a message that only the replayed node has sent. It explains
-   * the later answers to a call that it has refused or stopped. It also explains the rest of an
-   * unfinished fetch of retained messages, because a real node spreads a fetch over several turns of
-   * the event loop.
+   * Returns whether the close explains a message that only the replayed node has sent. These are:
+   *
+   * - later answers to a call that the closing node has refused or stopped;
+   * - a further fetch of retained messages, from a second before the close on, and the rest of an
+   *   unfinished answer to a fetch. A real node spreads both over several turns of the event loop.
    */
   prevents(message: Message, atMs: number): boolean {
     if (this.#atMs === Infinity) return false

@@ -44,7 +44,7 @@ export interface Replay {
    * `msgId`, because one extra message would change all later ids. For streams, services, topics
    * and presence, the values and completions are compared, and the packets that contain a
    * difference are listed. `added` omits answers to the calls that the recorded node refused or
-   * stopped while it was closing, and fetches of retained messages that the close has cut short.
+   * stopped while it was closing, and the fetches of retained messages that it left unfinished.
    */
   readonly sends: Differences<SentEvent>
   /**
