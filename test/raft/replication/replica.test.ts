@@ -1,5 +1,6 @@
 /** What a replica answers to its callers, and how it ends. */
 import {
+  AsyncSubject,
   BehaviorSubject,
   NEVER,
   type Observable,
@@ -258,6 +259,30 @@ describe('a snapshot', () => {
     expect(await outcomeOf(second.read(({ value }) => value))).toBe(11)
     await second.close()
     expect(await applied).toMatchObject([{ command: 10 }])
+  })
+
+  it('contains no later command that has changed a saved value in place', async () => {
+    const last = 99
+    const accounts = {
+      initial: () => new Map(Array.from({ length: last + 1 }, (_, id) => [id, { balance: 0, note: 'x'.repeat(100_000) }])),
+      apply: (state, by) => (state.get(last).balance += by),
+      save: (state) => [...state],
+      load: (state, [id, account]) => void state.set(id, account),
+    } as never
+    const disk = newDisk(7)
+    const storage = memoryStorage(disk)
+    const isWritable = new AsyncSubject<void>()
+    const writeSnapshot = (...args) => void isWritable.subscribe({ complete: () => storage.writeSnapshot(...(args as [never, never, never])) })
+    const first = await openOne({ storage: { ...storage, writeSnapshot }, machine: accounts })
+    await first.propose(1)
+    const snapshot = firstValueFrom(first.snapshot())
+    // A command waits for the encoding, but not for the disk.
+    await first.propose(10)
+    isWritable.complete()
+    await snapshot
+    await first.close()
+    const second = await openOne({ storage: memoryStorage(disk), machine: accounts })
+    expect(await second.propose(100)).toMatchObject({ result: 111 })
   })
 
   it('has the state as it was, while later commands change it', async () => {

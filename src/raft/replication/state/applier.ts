@@ -5,6 +5,7 @@ import { type Membership, membershipOf, versionOf } from '../../consensus/raft/m
 import { copyData } from './copy-data.ts'
 import {
   type Applied,
+  COPY_ON_WRITE_MACHINES,
   type CommandPosition,
   LEAN_SAVES,
   type StateMachine,
@@ -22,6 +23,7 @@ import { type SavedSession, Sessions } from '../commands/sessions.ts'
 import { decodeState, encodeState } from './state-bytes.ts'
 import type { Codec } from '../../../common/ports/codec.ts'
 import type { MachineForm } from './machine-form.ts'
+import { OpenSaves } from './open-saves.ts'
 
 /** What became of a command. */
 export type CommandOutcome<Command, Result> =
@@ -107,6 +109,7 @@ export class Applier<State, Command, Result> {
   readonly #codec: Codec
   readonly #handler: ApplyHandler<Command, Result>
   readonly #isVersioned: boolean
+  readonly #openSaves = new OpenSaves()
   #membership = membershipOf([])
   #state: State
   /**
@@ -148,8 +151,17 @@ export class Applier<State, Command, Result> {
     return hash
   }
 
+  /**
+   * Does a small part of the encoding that `apply` would otherwise do first, all at once.
+   * @returns false if none was left
+   */
+  encodeAhead(): boolean {
+    return this.#openSaves.encodeAhead()
+  }
+
   /** Applies the next block. @throws ClusterError if `migrate` throws */
   apply(block: EntryBlock): void {
+    while (this.encodeAhead());
     const { term, first } = block
     // The decoder needs a Buffer, and would otherwise create one for each command.
     const bytes = Buffer.from(block.bytes.buffer, block.bytes.byteOffset, block.bytes.length)
@@ -182,7 +194,8 @@ export class Applier<State, Command, Result> {
     if (save === undefined) return encodeParts(sessions, [], encodeState(PART.state, this.#state))
     const parts = save(this.#state, ...this.#versionArgument(this.#membership))
     this.#handler.form?.checkResult('save', parts)
-    return encodeParts(sessions, parts)
+    const encoded = encodeParts(sessions, parts)
+    return COPY_ON_WRITE_MACHINES.has(this.#machine) ? encoded : this.#openSaves.add(encoded)
   }
 
   /**

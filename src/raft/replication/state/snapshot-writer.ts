@@ -42,6 +42,8 @@ export class SnapshotWriter {
   /** A generation counter, by which a callback detects that its snapshot was cancelled. */
   #count = 0
   #isWriting = false
+  /** The parts of the snapshot that is being written. */
+  #parts: Iterator<Uint8Array> | undefined
   #waiting: SnapshotDone[] = []
 
   /** @param done gets every outcome */
@@ -128,7 +130,7 @@ export class SnapshotWriter {
       })
     }
     try {
-      parts = state.save(isLean)
+      parts = this.#parts = state.save(isLean)
     } catch (error) {
       fail(messageOf(error), error)
       return
@@ -178,6 +180,9 @@ export class SnapshotWriter {
     const waiting = this.#waiting
     this.#waiting = []
     this.#isWriting = false
+    // Give up the parts of a failed snapshot, or commands would wait until they are encoded.
+    this.#parts?.return?.()
+    this.#parts = undefined
     this.#done(outcome)
     for (const done of waiting) done(outcome)
   }

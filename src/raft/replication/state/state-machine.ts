@@ -54,9 +54,9 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    */
   readonly apply: (state: State, command: Command, position: CommandPosition) => Result
   /**
-   * Returns the state as a list of parts for a snapshot. The parts are encoded while commands
-   * continue to be applied, so they must not change afterwards. For example, `(map) => [...map]` is
-   * safe if values are replaced and never mutated.
+   * Returns the state as a list of parts for a snapshot. An example is `(map) => [...map]`. The parts
+   * are encoded in slices, between which the process runs. Commands wait until all are encoded, so
+   * the parts may share objects with the state.
    *
    * Each part should be a few kilobytes, and can be a `Map`, a `Set`, or any value that an envelope
    * can carry. Without `save` and `load`, the whole state must be such a value, and encoding it
@@ -107,3 +107,6 @@ export const BORROWING_MACHINES = new WeakSet<object>()
  * short.
  */
 export const LEAN_SAVES = new WeakMap<object, NonNullable<StateMachine<never>['save']>>()
+
+/** Machines whose `apply` never changes a saved part, so that commands need not wait for a snapshot. */
+export const COPY_ON_WRITE_MACHINES = new WeakSet<object>()

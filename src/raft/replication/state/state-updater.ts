@@ -42,6 +42,7 @@ export interface DrivenState {
   /** @throws ClusterError if the state machine cannot go on */
   apply(block: EntryBlock): void
   save(isLean: boolean): Iterator<Uint8Array>
+  encodeAhead(): boolean
   startLoading(membership: Membership): void
   load(part: Uint8Array): void
   finishLoading(): void
@@ -138,17 +139,10 @@ export class StateUpdater {
   /** Applies the committed entries. If that takes long, it continues in later tasks. */
   applyCommitted(): void {
     if (this.#isBusy) return
-    const { log } = this.#raft
     const untilMs = this.#scheduler.now() + SLICE_MS
     this.#isBusy = true
     while (this.appliedIndex < this.#raft.commitIndex && !this.#isPaused) {
-      const fetched = this.#fetched.pop()
-      const blocks = fetched ? [fetched] : log.blocksFrom(this.appliedIndex + 1, APPLY_BYTES_MAX)
-      if (blocks === undefined) {
-        this.#fetchCommitted()
-        return
-      }
-      if (!this.#applyBlocks(blocks)) return
+      if (!this.#state.encodeAhead() && !this.#applyNext()) return
       if (this.#scheduler.now() < untilMs) continue
       this.#later(() => this.#continue(), 0)
       return
@@ -208,6 +202,16 @@ export class StateUpdater {
   #continue(): void {
     this.#isBusy = false
     this.applyCommitted()
+  }
+
+  /** @returns false if the entries must first be read from the disk, or the state machine has failed */
+  #applyNext(): boolean {
+    const { log } = this.#raft
+    const fetched = this.#fetched.pop()
+    const blocks = fetched ? [fetched] : log.blocksFrom(this.appliedIndex + 1, APPLY_BYTES_MAX)
+    if (blocks !== undefined) return this.#applyBlocks(blocks)
+    this.#fetchCommitted()
+    return false
   }
 
   /** Reads committed entries that are no longer in memory, as after a restart. */

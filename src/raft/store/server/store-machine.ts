@@ -6,6 +6,7 @@ import type { Observer } from 'rxjs'
 import type { OpenReplica } from '../../replication/live-replica.ts'
 import {
   BORROWING_MACHINES,
+  COPY_ON_WRITE_MACHINES,
   LEAN_SAVES,
   type StateMachine,
 } from '../../replication/state/state-machine.ts'
@@ -43,6 +44,7 @@ export function storeMachine(
     },
   }
   BORROWING_MACHINES.add(machine)
+  COPY_ON_WRITE_MACHINES.add(machine)
   LEAN_SAVES.set(machine, (state: StoreState, version = 1) => saveStore(state, version, true))
   return machine
 }
