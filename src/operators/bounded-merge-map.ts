@@ -24,6 +24,7 @@ import { ClusterError } from '../common/model/cluster-error.ts'
 import { type Sink, emitTo } from '../common/handlers/sink.ts'
 import { AN_OVERFLOW } from '../common/handlers/service-rules.ts'
 import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
+import { FinishAtClose } from './internal/finish-at-close.ts'
 
 const OPTIONS = {
   required: { bufSize: integerFrom({ min: 0 }) },
@@ -53,7 +54,8 @@ export interface BoundedMergeMapOptions<T> {
    * - `drop-newest`: drops the new value
    * - `error`: the result errors with `BUFFER_FULL`
    * - `{ pause: node }`: pauses the node when the queue is full, and resumes it when the queue is
-   *   half empty. If a value still arrives at a full queue, the result errors with `BUFFER_FULL`
+   *   half empty. If a value still arrives at a full queue, the result errors with `BUFFER_FULL`.
+   *   The node's `close()` waits for the queue, and leaves further envelopes with their senders
    */
   readonly overflow?:
     'drop-oldest' | 'drop-newest' | 'error' | { readonly pause: Pausable } | undefined
@@ -110,6 +112,7 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       let sourceCompleted = false
       let starting = false
       let pause: Unsubscribable | undefined
+      const atClose = typeof overflow === 'string' ? undefined : FinishAtClose.of(overflow.pause)
 
       const freeSlots = (): number => bufSize + concurrency - active + ending - queue.length
       const resumeSource = (): void => {
@@ -135,6 +138,7 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         starting = false
         if (sourceCompleted && queue.length === 0) started.complete()
         updatePause()
+        if (started.observed) atClose?.update(active + queue.length)
       }
       const enqueue = (value: T): void => {
         if (freeSlots() > 0) queue.push([value, contextForOneRun()])
@@ -189,6 +193,6 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         // this closing subscription, where it would be lost.
         finalize(resumeSource),
       )
-      return merge(started.pipe(mergeMap(run)), queueing)
+      return merge(started.pipe(mergeMap(run)), queueing).pipe(finalize(() => atClose?.end()))
     })
 }
