@@ -27,3 +27,8 @@ export function listHandler(
   HANDLERS.set(inbox, byName.set(name, subscriber))
   return new Subscription(() => byName.get(name) === subscriber && byName.delete(name))
 }
+
+/** Returns whether a request name has a handler on an inbox. */
+export function hasHandler({ inbox }: Pick<Mailbox, 'inbox'>, name: string): boolean {
+  return HANDLERS.get(inbox)?.has(name) === true
+}

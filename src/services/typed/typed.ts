@@ -5,7 +5,8 @@ import { decodeEnvelopes } from '../../common/handlers/decode-envelopes.ts'
 import { A_SCHEMA, decodeLazilyWith } from '../../common/handlers/decode-with.ts'
 import { A_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
 import { PendingRequests } from '../requests/pending-requests.ts'
-import { setRawMailbox } from '../../common/handlers/raw-mailbox.ts'
+import { hasHandler } from '../requests/handler-list.ts'
+import { rawMailboxOf, setRawMailbox } from '../../common/handlers/raw-mailbox.ts'
 import { isRequestMessage } from '../requests/request-message.ts'
 import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-arguments.ts'
 import type { Envelope } from '../../common/model/envelope.ts'
@@ -40,7 +41,7 @@ export type TypedOptions = DecodeMessageOptions
  * another typed mailbox on the same inbox takes does not count as dropped.
  *
  * Requests with a definition, `{ request: name, value }`, go to `handle` undecoded and never to
- * `rejected`. They are ignored if there is no matching `handle`. Replies that a `request` is
+ * `rejected`. Without a matching `handle`, the inbox emits those that match its schema. Replies that a `request` is
  * waiting for also bypass the schema, but a reply that arrives later is decoded like any other
  * message. An error reply that no request is waiting for goes to `rejected`, undecoded.
  *
@@ -97,6 +98,7 @@ export function typed<S extends AnySchema>(
   const decode = decodeEnvelopes(
     decodeLazilyWith(['typed', 'schema'], schema),
     (envelope, mismatch) => {
+      if (isRequestMessage(envelope.msg)) return
       tallies?.add('rejected', 'mailbox inbox')
       readers.reject(envelope, mismatch, rejected !== undefined)
       if (rejected !== undefined) emitTo(rejected, { envelope, issues: mismatch.issues })
@@ -104,7 +106,9 @@ export function typed<S extends AnySchema>(
   )
   const requests = PendingRequests.of(mailbox)
   const passesUndecoded = ({ pid, re, msg }: Envelope): boolean =>
-    isRequestMessage(msg) || (re !== undefined && requests.expects(pid, re))
+    re === undefined
+      ? isRequestMessage(msg) && hasHandler(rawMailboxOf(mailbox), msg.request)
+      : requests.expects(pid, re)
   const result: Mailbox<OutputOf<S>> = {
     pid: mailbox.pid,
     inbox: readers.inbox.pipe(

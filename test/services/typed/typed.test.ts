@@ -131,6 +131,15 @@ describe('typed', () => {
     expect(rejected).toEqual([])
   })
 
+  it('emits its own messages that look like a request, unless a handle has that name', () => {
+    const commands = collect(typed(one, t.type({ request: t.string, value: t.string })).inbox)
+    handle(one, Length, ({ msg }) => msg.length).subscribe()
+    two.outbox.next({ pid: 1, msg: { request: 'set', value: 'on' } })
+    const reply = outcomeOf(request(two, 1, Length, 'four', options()))
+    world.run(100)
+    expect([msgs(commands), reply]).toEqual([[{ request: 'set', value: 'on' }], [4]])
+  })
+
   it('is a mailbox for replyWith, whose replies are of its type', () => {
     const mailbox = typed(two, VOTES.zod)
     mailbox.inbox.pipe(replyWith(mailbox, ({ msg }) => msg)).subscribe()
