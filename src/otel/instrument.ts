@@ -68,8 +68,8 @@ const instrumented = new WeakSet<object>()
  * the `error.type` `TimeoutError`, and any other cancellation is no error.
  *
  * @param options the tracer and the meter, if they are not the global ones
- * @returns a subscription; unsubscribe to stop reporting. Until then, a closed node keeps reporting
- *   its last metrics
+ * @returns a subscription; unsubscribe to stop reporting. A closed node reports its last metrics
+ *   once, and then stops by itself
  * @throws ClusterError `INVALID_ARGUMENT` if an argument is invalid or the node is already
  *   instrumented
  */

@@ -23,9 +23,10 @@ import { isLibraryChannel } from '../common/model/channel.ts'
 
 /**
  * The tracer of each node. All nodes of a process share one subscription to the diagnostics
- * channels.
+ * channels. The map is weak, because a closed node may never be unsubscribed.
  */
-const nodeTracers = new Map<object, NodeTracer>()
+const nodeTracers = new WeakMap<object, NodeTracer>()
+let tracedCount = 0
 /** The spans of operations that have not ended. */
 const openSpans = new WeakMap<object, Span>()
 /** Each request's trace context, keyed by the headers object that its deliveries share. */
@@ -36,10 +37,11 @@ const requestContexts = new WeakMap<EnvelopeHeaders, Context>()
  * @returns a function that stops tracing
  */
 export function traceNode(node: TracedNode, tracer: Tracer, namesCalls: boolean): () => void {
-  if (nodeTracers.size === 0) subscribe()
+  if (tracedCount++ === 0) subscribe()
   nodeTracers.set(keyOf(node), { node, tracer, namesCalls })
   return () => {
-    if (nodeTracers.delete(keyOf(node)) && nodeTracers.size === 0) unsubscribe()
+    nodeTracers.delete(keyOf(node))
+    if (--tracedCount === 0) unsubscribe()
   }
 }
 

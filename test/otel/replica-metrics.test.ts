@@ -1,6 +1,6 @@
 /** A replica that opens after `instrument` reaches the meter. */
 import { DataPointType, MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { fileStorage, openStore } from '../../src/raft.ts'
 import { createNode } from '../../src/index.ts'
 import { firstValueFrom } from 'rxjs'
@@ -55,4 +55,14 @@ it('skips no callback of the application when it stops', async () => {
   reporting.unsubscribe()
   await reader.collect()
   expect(calls).toBe(2)
+})
+
+it('reads a closed node once more, and then lets go of it', async () => {
+  const node = await createNode({ endpoint: 'inproc://replica-metrics' }, 1)
+  const reader = new Reader()
+  instrument(node, { meter: new MeterProvider({ readers: [reader] }).getMeter('test') })
+  await node.close()
+  const stats = vi.spyOn(node, 'stats')
+  for (let collection = 0; collection < 3; collection++) await reader.collect()
+  expect(stats).toHaveBeenCalledOnce()
 })
