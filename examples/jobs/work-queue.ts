@@ -17,6 +17,8 @@ const FAILED = 'tasks/failed/'
 
 const Task = z.object({ to: z.string(), text: z.string() })
 export type Task = z.infer<typeof Task>
+/** Checks a task without changing it, so that an old dispatcher passes on the fields of a new release. */
+const isTask = (value: unknown): value is Task => Task.safeParse(value).success
 const Failure = z.object({ task: Task, error: z.string() })
 const Run = defineRequest({
   name: 'run-task',
@@ -60,8 +62,8 @@ export function worker(
  */
 export function workQueue(node: ClusterNode, store: Store) {
   const tasks = store.view(WAITING, {
-    schema: Task,
-    rejected: ({ entry, issues }) => console.warn(`task ${entry.key} is skipped: ${issues}`),
+    schema: isTask,
+    rejected: ({ entry }) => console.warn(`task ${entry.key} is invalid, and is skipped`),
   })
   const failures = store.view(FAILED, { schema: Failure })
 

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { worker, workQueue } from '../../examples/jobs/work-queue.ts'
-import type { ClusterNode } from '../../src/index.ts'
+import { type ClusterNode, defineRequest, handle } from '../../src/index.ts'
 import { type Store, connectStore, openStore } from '../../src/raft.ts'
 import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts'
 import { collectWarnings } from '../api/kit.ts'
@@ -12,6 +12,9 @@ import { upTo } from '../services/flow/cluster.ts'
 /** A request that waits for a worker is not withdrawn before this time. */
 const TIMEOUT_MS = 60_000
 const GROUP = { group: 'store', members: [1, 2, 3] }
+const isAny = (value: unknown): value is { task: unknown } => value !== undefined
+/** The request of a worker of a newer release. */
+const AnyTask = defineRequest({ name: 'run-task', request: isAny, reply: isAny })
 
 interface Queue {
   readonly world: AsyncWorld
@@ -180,4 +183,17 @@ it('records a failure whose long message it must cut within a character', () =>
     await add(['a', 'bb'], 'verbose')
     await world.sleep(120_000)
     expect([await keys('tasks/waiting/'), await keys('tasks/failed/')]).toEqual([[], [expect.any(String), expect.any(String)]])
+  }))
+
+it('passes on the fields of a newer release, also to the record of a failure', () =>
+  withQueue(async ({ world, store }) => {
+    const task = { to: 'ann', text: 'poison', cc: 'bob' }
+    const sent = new Set<unknown>()
+    world.as(1, (node) => handle(node, AnyTask, ({ msg }) => Promise.reject(void sent.add(JSON.stringify(msg.task))), { offer: true, failed() {} }).subscribe())
+    world.inject('crash 4')
+    world.inject('crash 5')
+    await world.as(1, async () => await store().put('tasks/waiting/1', task))
+    await world.sleep(60_000)
+    expect([...sent]).toEqual([JSON.stringify(task)])
+    expect(await world.as(1, async () => await store().list('tasks/failed/'))).toMatchObject([{ value: { task } }])
   }))
