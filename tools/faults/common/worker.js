@@ -109,7 +109,8 @@ async function flood({ to, messages }) {
     checkInvariant()
     await (idle ? sleep(1) : turn())
   }
-  while (node.stats().inFlight > 0) {
+  // Thousands of dead letters are reported in slices, after `stats` has counted them.
+  while (node.stats().inFlight > 0 || deadLetters.length < node.stats().dead) {
     checkInvariant()
     await sleep(1)
   }
