@@ -24,6 +24,7 @@ import { ClusterError } from '../common/model/cluster-error.ts'
 import { type Sink, emitTo } from '../common/handlers/sink.ts'
 import { AN_OVERFLOW } from '../common/handlers/service-rules.ts'
 import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
+import { servicesBehind } from '../common/ports/node-services.ts'
 import { FinishAtClose } from './internal/finish-at-close.ts'
 
 const OPTIONS = {
@@ -55,7 +56,8 @@ export interface BoundedMergeMapOptions<T> {
    * - `error`: the result errors with `BUFFER_FULL`
    * - `{ pause: node }`: pauses the node when the queue is full, and resumes it when the queue is
    *   half empty. If a value still arrives at a full queue, the result errors with `BUFFER_FULL`.
-   *   The node's `close()` waits for the queue, and leaves further envelopes with their senders
+   *   The node's `close()` waits until the queue is empty, for up to `closeTimeoutMs`. If values
+   *   keep queueing up meanwhile, the whole inbox stays paused, and their senders keep the rest
    */
   readonly overflow?:
     'drop-oldest' | 'drop-newest' | 'error' | { readonly pause: Pausable } | undefined
@@ -111,8 +113,10 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       let ending = 0
       let sourceCompleted = false
       let starting = false
+      let takenInClose = 0
       let pause: Unsubscribable | undefined
-      const atClose = typeof overflow === 'string' ? undefined : FinishAtClose.of(overflow.pause)
+      const node = typeof overflow === 'string' ? undefined : servicesBehind(overflow.pause)
+      const atClose = node && new FinishAtClose(node, () => active + queue.length)
 
       const freeSlots = (): number => bufSize + concurrency - active + ending - queue.length
       const resumeSource = (): void => {
@@ -122,8 +126,11 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       }
       const updatePause = (): void => {
         if (typeof overflow === 'string' || sourceCompleted || !started.observed) return
-        if (freeSlots() <= 0) pause ??= overflow.pause.pause()
-        else if (freeSlots() >= bufSize / 2) resumeSource()
+        // In a close, the queue must run empty. So it takes only so many more values, and stays paused.
+        const isClosing = atClose?.isClosing === true
+        const hasEnough = isClosing && takenInClose >= bufSize && queue.length > 0
+        if (freeSlots() <= 0 || hasEnough) pause ??= overflow.pause.pause()
+        else if (freeSlots() >= bufSize / 2 && !isClosing) resumeSource()
       }
       // Start jobs in a loop with a re-entrancy guard, because a job that completes synchronously
       // calls this function again.
@@ -138,9 +145,10 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         starting = false
         if (sourceCompleted && queue.length === 0) started.complete()
         updatePause()
-        if (started.observed) atClose?.update(active + queue.length)
+        if (started.observed) atClose?.update()
       }
       const enqueue = (value: T): void => {
+        if (atClose?.isClosing === true) takenInClose += 1
         if (freeSlots() > 0) queue.push([value, contextForOneRun()])
         else if (overflow === 'drop-newest') emitTo(dropped, value)
         else if (overflow === 'drop-oldest') {

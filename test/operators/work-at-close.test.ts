@@ -1,5 +1,5 @@
 /** A node's close waits for the work that `boundedMergeMap` and `replyWith` have taken. */
-import { NEVER, concat, firstValueFrom, of, takeUntil, timer } from 'rxjs'
+import { NEVER, concat, firstValueFrom, interval, of, take, takeUntil, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { openStore } from '../../src/raft.ts'
@@ -73,7 +73,55 @@ describe('the queue of boundedMergeMap', () => {
         const closed = close(world)
         send(world, 3)
         await closed
-        expect(done).toEqual(upTo(1))
+        expect(done).toEqual(upTo(3))
+      },
+    )
+  })
+
+  it.each([2, 9, 10, 20])('runs each envelope once across a restart, if one arrives every %i ms', { tags: 'slow' }, (everyMs) => {
+    const done: unknown[] = []
+    return pair(
+      (node) => bounded(node, (msg) => sleep(10).then(() => done.push(msg))),
+      async (world) => {
+        world.as(1, (node) => interval(everyMs).pipe(take(1_000), rx.toPeer(2)).subscribe((envelope) => node.outbox.next(envelope)))
+        await world.sleep(2_001)
+        await close(world)
+        world.inject('restart 2')
+        await world.sleep(30_000)
+        expect(done).toEqual([...Array(1_000).keys()])
+      },
+    )
+  })
+
+  it('lets two closing nodes finish jobs that send to each other', () =>
+    simulateAsync({ peers: 2, connected: true }, async (world) => {
+      const delivered: unknown[] = []
+      for (const pid of [1, 2]) {
+        world.as(pid, (node) => {
+          const job = (msg) => (msg === 'done' ? of() : sleep(10).then(async () => delivered.push(await node.deliver({ pid: 3 - pid, msg: 'done' }))))
+          bounded(node, job).subscribe()
+          node.outbox.next({ pid: 3 - pid, msg: 'work' })
+        })
+      }
+      await world.sleep(5)
+      const startMs = world.nowMs
+      await Promise.all([1, 2].map((pid) => world.as(pid, (node) => node.close())))
+      expect([delivered.length, world.nowMs - startMs < 500]).toEqual([2, true])
+    }))
+
+  it('is finished if its first job closes the node', () => {
+    const sent: unknown[] = []
+    return pair(
+      (node) =>
+        bounded(node, async (msg) => {
+          void node.close()
+          await sleep(10)
+          sent.push(await node.deliver({ pid: 1, msg }))
+        }),
+      async (world) => {
+        send(world, 3)
+        await world.sleep(1_000)
+        expect(sent).toHaveLength(3)
       },
     )
   })

@@ -1,66 +1,57 @@
 /** Makes a node's close wait for the queue of `boundedMergeMap`, whose senders have their receipts. */
-import { NEVER, type Subscription, type Unsubscribable, defer } from 'rxjs'
-import { type NodeServices, servicesBehind } from '../../common/ports/node-services.ts'
+import { EMPTY, Subject, type Subscription, defer, take } from 'rxjs'
 import { latestCallOrder } from '../../common/handlers/handler-context.ts'
+import type { NodeServices } from '../../common/ports/node-services.ts'
 
-/** The part that one subscription of `boundedMergeMap` has in the close of the node that it pauses. */
+/** Registers one subscription of `boundedMergeMap` as running work of the node that it pauses. */
 export class FinishAtClose {
+  isClosing = false
   readonly #node: NodeServices
-  readonly #source: { pause(): Unsubscribable }
-  /** No call that the queue's jobs await has a lower sequence number than this. */
+  readonly #count: () => number
+  readonly #emptied = new Subject<void>()
+  readonly #stopping: Subscription
+  #work: Subscription
+  /** No call that a running job awaits has a lower sequence number than this. */
   #oldestCall = latestCallOrder()
-  /** Registered while values are running or waiting. */
-  #work: Subscription | undefined
-  #pause: Unsubscribable | undefined
-  #count = 0
 
-  private constructor(node: NodeServices, source: { pause(): Unsubscribable }) {
+  /** @param count returns the number of values that are running or waiting */
+  constructor(node: NodeServices, count: () => number) {
     this.#node = node
-    this.#source = source
-  }
-
-  /** Returns undefined if the source is neither a node nor a channel. */
-  static of(source: { pause(): Unsubscribable }): FinishAtClose | undefined {
-    const node = servicesBehind(source)
-    return node && new FinishAtClose(node, source)
-  }
-
-  /** Takes the number of values that are running or waiting. */
-  update(count: number): void {
     this.#count = count
-    if (count > 0) this.#work ??= this.#register()
-    else this.#unregister()
+    this.#stopping = node.work.stopping.subscribe(() => (this.isClosing = true))
+    this.#work = this.#register()
   }
 
-  /** Lets the close go on, and the source resume. */
+  /** Call this when the count has changed. */
+  update(): void {
+    if (this.#count() === 0) {
+      this.#oldestCall = latestCallOrder()
+      if (this.isClosing) this.#emptied.next()
+    } else if (this.#work.closed) {
+      // The close has found the queue empty, but is still waiting for something else.
+      this.#work = this.#register()
+    }
+  }
+
   end(): void {
-    this.#unregister()
-    this.#pause?.unsubscribe()
-  }
-
-  #unregister(): void {
-    const work = this.#work
-    this.#work = undefined
-    this.#oldestCall = latestCallOrder()
-    work?.unsubscribe()
+    this.#stopping.unsubscribe()
+    this.#work.unsubscribe()
   }
 
   #register(): Subscription {
-    const describe = (): string => `the queue of boundedMergeMap (${this.#count} left)`
-    // The pause outlasts the queue, so that later envelopes stay with their senders.
-    const finish = defer(() => {
-      this.#pause ??= this.#source.pause()
-      return NEVER
-    })
+    const awaited = (): string[] =>
+      this.#count() === 0 ? [] : [`the queue of boundedMergeMap (${this.#count()} left)`]
+    const onTimeout = (): void => {
+      const advice = 'raise closeTimeoutMs, or lower bufSize'
+      for (const queue of awaited())
+        this.#node.warn(`a closing node has stopped waiting for ${queue}: ${advice}`)
+    }
     return this.#node.work.add({
       stage: 'jobs',
-      finish,
-      awaited: () => [describe()],
-      oldestCall: () => this.#oldestCall,
-      onTimeout: () =>
-        this.#node.warn(
-          `a closing node has stopped waiting for ${describe()}: raise closeTimeoutMs, or lower bufSize`,
-        ),
+      finish: defer(() => (this.#count() === 0 ? EMPTY : this.#emptied.pipe(take(1)))),
+      awaited,
+      oldestCall: () => (this.#count() === 0 ? Infinity : this.#oldestCall),
+      onTimeout,
     })
   }
 }
