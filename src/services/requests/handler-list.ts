@@ -1,10 +1,15 @@
 /** Allows one handler for each request name on an inbox, since two would both run each request. */
 import { type Subscriber, Subscription } from 'rxjs'
+import { remember } from '../../common/base/remember.ts'
 import { invalidArgument } from '../../common/model/check-arguments.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 
 /** The subscribers of `handle`, by inbox and then by request name. */
 const HANDLERS = new WeakMap<object, Map<string, object>>()
+/** The names whose handlers have ended or are draining, by inbox. */
+const FORMER_NAMES = new WeakMap<object, Map<string, true>>()
+/** An application may create names without end, so only the latest ones are remembered. */
+const FORMER_NAMES_MAX = 256
 
 /**
  * Registers a handler until the result is unsubscribed.
@@ -25,10 +30,18 @@ export function listHandler(
     ])
   }
   HANDLERS.set(inbox, byName.set(name, subscriber))
-  return new Subscription(() => byName.get(name) === subscriber && byName.delete(name))
+  return new Subscription(() => {
+    if (byName.get(name) === subscriber) byName.delete(name)
+    const formerNames = FORMER_NAMES.get(inbox) ?? new Map<string, true>()
+    FORMER_NAMES.set(inbox, formerNames)
+    remember(formerNames, name, true, FORMER_NAMES_MAX)
+  })
 }
 
-/** Returns whether a request name has a handler on an inbox. */
-export function hasHandler({ inbox }: Pick<Mailbox, 'inbox'>, name: string): boolean {
-  return HANDLERS.get(inbox)?.has(name) === true
+/**
+ * Returns whether a request name has or had a handler on an inbox. A former handler counts, because
+ * it may have run or refused the very envelope that is being delivered.
+ */
+export function isHandledName({ inbox }: Pick<Mailbox, 'inbox'>, name: string): boolean {
+  return HANDLERS.get(inbox)?.has(name) === true || FORMER_NAMES.get(inbox)?.has(name) === true
 }

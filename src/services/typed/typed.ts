@@ -5,7 +5,7 @@ import { decodeEnvelopes } from '../../common/handlers/decode-envelopes.ts'
 import { A_SCHEMA, decodeLazilyWith } from '../../common/handlers/decode-with.ts'
 import { A_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
 import { PendingRequests } from '../requests/pending-requests.ts'
-import { hasHandler } from '../requests/handler-list.ts'
+import { isHandledName } from '../requests/handler-list.ts'
 import { rawMailboxOf, setRawMailbox } from '../../common/handlers/raw-mailbox.ts'
 import { isRequestMessage } from '../requests/request-message.ts'
 import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-arguments.ts'
@@ -41,9 +41,10 @@ export type TypedOptions = DecodeMessageOptions
  * another typed mailbox on the same inbox takes does not count as dropped.
  *
  * Requests with a definition, `{ request: name, value }`, go to `handle` undecoded and never to
- * `rejected`. Without a matching `handle`, the inbox emits those that match its schema. Replies that a `request` is
- * waiting for also bypass the schema, but a reply that arrives later is decoded like any other
- * message. An error reply that no request is waiting for goes to `rejected`, undecoded.
+ * `rejected`. If no `handle` has had that name, the inbox emits those that match its schema, and
+ * ignores the others. Replies that a `request` is waiting for also bypass the schema, but a reply
+ * that arrives later is decoded like any other message. An error reply that no request is waiting
+ * for goes to `rejected`, undecoded.
  *
  * The underlying inbox is subscribed to while the typed inbox has a subscriber. Completion and
  * errors pass through.
@@ -107,7 +108,7 @@ export function typed<S extends AnySchema>(
   const requests = PendingRequests.of(mailbox)
   const passesUndecoded = ({ pid, re, msg }: Envelope): boolean =>
     re === undefined
-      ? isRequestMessage(msg) && hasHandler(rawMailboxOf(mailbox), msg.request)
+      ? isRequestMessage(msg) && isHandledName(rawMailboxOf(mailbox), msg.request)
       : requests.expects(pid, re)
   const result: Mailbox<OutputOf<S>> = {
     pid: mailbox.pid,

@@ -1,6 +1,6 @@
 /** Typed mailboxes and defined requests. */
 import type { Call } from '../../../src/index.ts'
-import { type Observable, delay, filter, map, merge, of } from 'rxjs'
+import { type Observable, delay, filter, map, merge, of, take } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest'
 import * as t from 'io-ts'
 import { z } from 'zod'
@@ -138,6 +138,14 @@ describe('typed', () => {
     const reply = outcomeOf(request(two, 1, Length, 'four', options()))
     world.run(100)
     expect([msgs(commands), reply]).toEqual([[{ request: 'set', value: 'on' }], [4]])
+  })
+
+  it('does not emit the request with which its handle has ended', () => {
+    handle(one, Length, ({ msg }) => msg.length).pipe(take(1)).subscribe()
+    const anything = collect(typed(one, t.unknown).inbox)
+    const reply = outcomeOf(request(two, 1, Length, 'four', options()))
+    world.run(100)
+    expect([msgs(anything), reply]).toEqual([[], [4]])
   })
 
   it('is a mailbox for replyWith, whose replies are of its type', () => {
