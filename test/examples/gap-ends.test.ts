@@ -68,6 +68,18 @@ it('keeps the cache while nothing fails, also when another instance starts', () 
   expect(cache).toMatchObject({ values: rows, clears: 0 })
 })
 
+it('drops a row that was changed before its writer knew of the new cache', () =>
+  simulate({ peers: 2, connected: true }, (world) => {
+    const rows = [0]
+    for (const pid of [1, 2]) world.as(pid, (node) => synced(node).subscribe())
+    world.run(1_500)
+    const cache = world.as(2, (node) => cacheOf(node, rows, false))
+    rows[0] = 1
+    world.as(1, (node) => publishOne(node, Changed, 'key', 0))
+    world.run(1_000)
+    expect(cache.values).toEqual([1])
+  }))
+
 describe.each([
   ['are kept', {}],
   ['outlast maxStallMs', { maxStallMs: 1_000 }],

@@ -28,7 +28,8 @@ const Changed = defineTopic({ name: 'changed', value: z.number() })
 export function openCache(node, folder, range) {
   /** @type {Map<number, Promise<string | undefined>>} */
   const cache = new Map()
-  listen(node, Changed, 'key', { missed: () => cache.clear() }).subscribe(({ msg }) => cache.delete(msg))
+  const clear = () => cache.clear()
+  listen(node, Changed, 'key', { ready: clear, missed: clear }).subscribe(({ msg }) => cache.delete(msg))
 
   /** @param {number} key */
   function readDatabase(key) {
