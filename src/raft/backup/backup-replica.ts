@@ -9,7 +9,8 @@ import { firstValueFrom } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 
 /**
- * Saves a replica's state at a single log index to a file, without blocking commands.
+ * Saves a replica's state at a single log index to a file. As for a snapshot, commands wait
+ * until the state is encoded, and the encoded state may be in memory until it is written.
  *
  * ```ts usage
  * const { index, bytes } = await backupReplica(replica, 'counter.backup')
@@ -30,13 +31,17 @@ export async function backupReplica<State, Command, Result>(
     throw invalidArgument('backupReplica', ['replica: expected a replica returned by openReplica'])
   }
   checkArgument('backupReplica', 'file', file, A_STRING)
+  let unwritten: Iterator<Uint8Array> | undefined
   const capture = (_: unknown, index: number): ReplicaImage => {
     if (index === 0) throw new ClusterError('NOT_READY', 'the replica has no data yet')
     if (options.mode === 'local' && replica.mayBeStale) throw staleBackupError()
     const { membership, parts } = replica.saveState()
+    unwritten = parts
     const last = { index, term: replica.status.value.term }
     return { group: replica.group, last, membership, parts: { [Symbol.iterator]: () => parts } }
   }
+  // Leave the caller's task, which may be that of a subscriber in the middle of a block of commands.
+  await Promise.resolve()
   try {
     const image = await firstValueFrom(replica.read(capture, options))
     return { index: image.last.index, bytes: await writeImage(file, image) }
@@ -44,5 +49,7 @@ export async function backupReplica<State, Command, Result>(
     if (cause instanceof ClusterError) throw cause
     const message = `cannot save the replica's state: ${messageOf(cause)}`
     throw new ClusterError('SNAPSHOT_FAILED', message, { cause })
+  } finally {
+    unwritten?.return?.()
   }
 }

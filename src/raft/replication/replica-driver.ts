@@ -231,7 +231,8 @@ export class ReplicaDriver {
    * Takes a snapshot. With `compact`, it also discards all log entries that the snapshot includes.
    */
   snapshot(how: 'take' | 'compact', done: SnapshotDone): void {
-    if (this.#compaction !== undefined) this.#compaction[how](done)
+    const compaction = this.#compaction
+    if (compaction !== undefined) this.#updater?.betweenBlocks(() => compaction[how](done))
     else
       done(
         new ClusterError(

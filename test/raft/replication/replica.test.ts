@@ -4,18 +4,21 @@ import {
   BehaviorSubject,
   NEVER,
   type Observable,
+  concatMap,
   filter,
   firstValueFrom,
   lastValueFrom,
   of,
   toArray,
 } from 'rxjs'
+import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { afterEach, describe, expect, it } from 'vitest'
 import { type MemoryDisk, memoryStorage, newDisk } from './memory-storage.ts'
-import { type Replica, openReplica, whileLeader } from '../../../src/raft.ts'
+import { type Replica, backupReplica, openReplica, whileLeader } from '../../../src/raft.ts'
 import { type ClusterNode, createNode } from '../../../src/index.ts'
 import type { ReplicaStatus } from '../../../src/raft/consensus/raft/status.ts'
+import { tempFolder } from '../../../tools/harness/temp-folder.js'
 import { allowWarnings } from '../../support/warnings.ts'
 
 interface Count {
@@ -261,14 +264,61 @@ describe('a snapshot', () => {
     expect(await applied).toMatchObject([{ command: 10 }])
   })
 
+  /** A state of 10 MB, whose last part changes in place. */
+  const accounts = {
+    initial: () => new Map(Array.from({ length: 100 }, (_, id) => [id, { balance: 0, note: 'x'.repeat(100_000) }])),
+    apply: (state, by) => (state.get(99).balance += by),
+    save: (state) => [...state],
+    load: (state, [id, account]) => void state.set(id, account),
+  } as never
+
+  it('contains no later command of the block during which it is asked for', async () => {
+    const disk = newDisk(7)
+    const first = await openOne({ storage: memoryStorage(disk), machine: accounts })
+    await first.propose(1)
+    const snapshot = firstValueFrom(first.propose(10).pipe(concatMap(() => first.snapshot())))
+    const [{ index }] = await Promise.all([firstValueFrom(first.propose(100)), snapshot])
+    expect(await snapshot).toMatchObject({ index })
+    await first.close()
+    const second = await openOne({ storage: memoryStorage(disk), machine: accounts })
+    expect(await second.propose(1_000)).toMatchObject({ result: 1_111 })
+  })
+
+  it('fails if the replica closes during the block in which it is asked for', async () => {
+    const replica = await openOne()
+    await replica.propose(1)
+    const askAndClose = () => {
+      const outcome = outcomeOf(replica.snapshot())
+      void replica.close()
+      return outcome
+    }
+    expect(await firstValueFrom(replica.propose(1).pipe(concatMap(askAndClose)))).toMatchObject({ code: 'CLOSED' })
+  })
+
+  it('is at the end of a block in a backup too', async () => {
+    const replica = await openOne({ machine: accounts })
+    await replica.propose(1)
+    const backUp = () => backupReplica(replica, join(tempFolder(), 'backup'), { mode: 'local' })
+    const backup = firstValueFrom(replica.propose(10).pipe(concatMap(backUp)))
+    const { index } = await firstValueFrom(replica.propose(100))
+    expect(await backup).toMatchObject({ index })
+  })
+
+  it('is not encoded for a backup that cannot open its file', async () => {
+    let reads = 0
+    const part = {
+      get value() {
+        return ++reads
+      },
+    }
+    const replica = await openOne({ machine: { ...machine, save: () => [part], load() {} } })
+    await replica.propose(1)
+    await expect(backupReplica(replica, join(tempFolder(), 'missing', 'backup'))).rejects.toMatchObject({ code: 'STORAGE_FAILED' })
+    await replica.propose(1)
+    expect(reads).toBe(0)
+  })
+
   it('contains no later command that has changed a saved value in place', async () => {
-    const last = 99
-    const accounts = {
-      initial: () => new Map(Array.from({ length: last + 1 }, (_, id) => [id, { balance: 0, note: 'x'.repeat(100_000) }])),
-      apply: (state, by) => (state.get(last).balance += by),
-      save: (state) => [...state],
-      load: (state, [id, account]) => void state.set(id, account),
-    } as never
     const disk = newDisk(7)
     const storage = memoryStorage(disk)
     const isWritable = new AsyncSubject<void>()

@@ -86,6 +86,8 @@ export class StateUpdater {
   #loads = 0
   #isPaused = false
   #isRestoring = false
+  /** The work that waits for the end of the block that is being applied, if there is one. */
+  #afterBlock: (() => void)[] | undefined
 
   constructor(
     raft: Raft,
@@ -126,6 +128,7 @@ export class StateUpdater {
   close(): void {
     this.#loads++
     this.#isBusy = true
+    this.#afterBlock?.splice(0)
     this.#subscriptions.unsubscribe()
   }
 
@@ -134,6 +137,15 @@ export class StateUpdater {
     if (this.#isPaused || this.#isRestoring) this.#reads.push(read)
     else if (read.index <= this.appliedIndex) this.#handler.onReadable(read.ticket)
     else this.#reads.push(read)
+  }
+
+  /**
+   * Runs `work` while the state is that of `appliedIndex`. Subscribers of commands run in the middle
+   * of a block, where the state is ahead of that index.
+   */
+  betweenBlocks(work: () => void): void {
+    if (this.#afterBlock === undefined) work()
+    else this.#afterBlock.push(work)
   }
 
   /** Applies the committed entries. If that takes long, it continues in later tasks. */
@@ -234,16 +246,22 @@ export class StateUpdater {
     let bytes = 0
     for (const block of blocks) {
       if (lastIndexOf(block) > this.#raft.commitIndex || this.#isPaused) break
+      const afterBlock: (() => void)[] = (this.#afterBlock = [])
       try {
         this.#state.apply(block)
       } catch (error) {
         if (!(error instanceof ClusterError)) throw error
         this.#handler.onFailed(error)
         return false
+      } finally {
+        this.#afterBlock = undefined
       }
       this.appliedIndex = lastIndexOf(block)
       bytes += STORED_BLOCK_BYTES + block.bytes.length
       this.#handler.onAdvanced()
+      // End the batch, so that a snapshot which this work starts is encoded in slices.
+      for (const work of afterBlock) work()
+      if (afterBlock.length > 0) break
     }
     this.#serveReads()
     this.#handler.onApplied(bytes)
