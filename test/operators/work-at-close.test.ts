@@ -1,14 +1,17 @@
 /** A node's close waits for the work that `boundedMergeMap` and `replyWith` have taken. */
-import { NEVER, concat, firstValueFrom, interval, of, take, takeUntil, timer } from 'rxjs'
+import { NEVER, type ObservableInput, concat, firstValueFrom, interval, of, take, takeUntil, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { openStore } from '../../src/raft.ts'
-import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts'
+import { type AsyncWorld, type Protocol, simStorage, simulateAsync } from '../../src/testing.ts'
 import { upTo } from '../services/flow/cluster.ts'
 import { warningsOf } from '../services/flow/warnings-of.ts'
 
+type Node = rx.ClusterNode
+type MailboxOf = (node: Node) => Node | rx.Channel
+
 const sleep = (ms: number) => firstValueFrom(timer(ms))
-const pair = (protocol, body: (world: AsyncWorld) => Promise<void>) =>
+const pair = (protocol: Protocol, body: (world: AsyncWorld) => Promise<void>) =>
   simulateAsync({ peers: 2, connected: true, protocol: (node, local) => (node.pid === 2 ? protocol(node, local) : undefined) }, body)
 
 /** Closes node 2, and returns how long that has taken. */
@@ -19,12 +22,12 @@ async function close(world: AsyncWorld): Promise<number> {
 }
 
 describe('the queue of boundedMergeMap', () => {
-  const bounded = (node, job, source = node) =>
+  const bounded = (node: Node, job: (msg: unknown) => ObservableInput<unknown>, source: Node | rx.Channel = node) =>
     source.inbox.pipe(rx.boundedMergeMap(({ msg }) => job(msg), { bufSize: 100, overflow: { pause: source } }))
-  const send = (world: AsyncWorld, count: number, mailboxOf = (node) => node) =>
+  const send = (world: AsyncWorld, count: number, mailboxOf: MailboxOf = (node) => node) =>
     world.as(1, (node) => upTo(count).forEach((msg) => mailboxOf(node).outbox.next({ pid: 2, msg })))
 
-  it.each([
+  it.each<[string, MailboxOf]>([
     ['the node', (node) => node],
     ['a channel', (node) => node.channel('jobs')],
   ])('runs each envelope once across a restart, if it pauses %s', (_, mailboxOf) => {
@@ -98,7 +101,7 @@ describe('the queue of boundedMergeMap', () => {
       const delivered: unknown[] = []
       for (const pid of [1, 2]) {
         world.as(pid, (node) => {
-          const job = (msg) => (msg === 'done' ? of() : sleep(10).then(async () => delivered.push(await node.deliver({ pid: 3 - pid, msg: 'done' }))))
+          const job = (msg: unknown) => (msg === 'done' ? of() : sleep(10).then(async () => delivered.push(await node.deliver({ pid: 3 - pid, msg: 'done' }))))
           bounded(node, job).subscribe()
           node.outbox.next({ pid: 3 - pid, msg: 'work' })
         })
@@ -126,7 +129,7 @@ describe('the queue of boundedMergeMap', () => {
     )
   })
 
-  it.each([
+  it.each<[string, Protocol]>([
     ['is empty', (node) => bounded(node, () => sleep(1))],
     ['is unsubscribed at closing', (node) => bounded(node, () => NEVER).pipe(takeUntil(node.closing))],
     ['has failed', (node) => void bounded(node, () => JSON.parse('')).subscribe({ error() {} })],
@@ -151,13 +154,13 @@ describe('the queue of boundedMergeMap', () => {
 })
 
 describe('replyWith', () => {
-  const replying = (project) => (node) => node.inbox.pipe(rx.replyWith(node, project))
+  const replying = (project: (request: rx.Envelope) => unknown) => (node: Node) => node.inbox.pipe(rx.replyWith(node, project))
   const ask = (world: AsyncWorld, msg: number) =>
     world.as(1, (node) => rx.request(node, { pid: 2, msg }).then((reply) => reply.msg, ({ code }) => code))
 
   it('answers the running requests before the node closes', () =>
     pair(
-      replying(({ msg }) => sleep(100 * msg).then(() => msg)),
+      replying(({ msg }) => sleep(100 * Number(msg)).then(() => msg)),
       async (world) => {
         const replies = Promise.all([3, 5, 4].map((msg) => ask(world, msg)))
         await world.sleep(100)

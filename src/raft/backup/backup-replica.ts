@@ -9,8 +9,8 @@ import { firstValueFrom } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 
 /**
- * Saves a replica's state at a single log index to a file. As for a snapshot, commands wait
- * until the state is encoded, and the encoded state may be in memory until it is written.
+ * Saves a replica's state at a single log index to a file. The state is encoded as for a snapshot:
+ * see `StateMachine.save`.
  *
  * ```ts usage
  * const { index, bytes } = await backupReplica(replica, 'counter.backup')
@@ -40,8 +40,8 @@ export async function backupReplica<State, Command, Result>(
     const last = { index, term: replica.status.value.term }
     return { group: replica.group, last, membership, parts: { [Symbol.iterator]: () => parts } }
   }
-  // Leave the caller's task, which may be that of a subscriber in the middle of a block of commands.
-  await Promise.resolve()
+  // If a subscriber of a command has called, let the block of that command end first.
+  if (replica.isInBlock) await Promise.resolve()
   try {
     const image = await firstValueFrom(replica.read(capture, options))
     return { index: image.last.index, bytes: await writeImage(file, image) }

@@ -155,6 +155,11 @@ export class ReplicaDriver {
     this.#links = setup.mailbox.links.value
   }
 
+  /** See `StateUpdater.isInBlock`. */
+  get isInBlock(): boolean {
+    return this.#updater?.isInBlock === true
+  }
+
   /** The index of the last entry that has been applied to the state. */
   get appliedIndex(): Index {
     return this.#updater?.appliedIndex ?? 0
@@ -231,8 +236,7 @@ export class ReplicaDriver {
    * Takes a snapshot. With `compact`, it also discards all log entries that the snapshot includes.
    */
   snapshot(how: 'take' | 'compact', done: SnapshotDone): void {
-    const compaction = this.#compaction
-    if (compaction !== undefined) this.#updater?.betweenBlocks(() => compaction[how](done))
+    if (this.#compaction !== undefined) this.#compaction[how](done)
     else
       done(
         new ClusterError(
@@ -329,7 +333,7 @@ export class ReplicaDriver {
       if (outcome instanceof ClusterError && !isRepeated) this.#handler.onSnapshotFailed(outcome)
       if (isOutOfSpace(outcome)) this.#handler.onOutOfSpace()
     })
-    const compaction = new Compaction({ ...this.#setup, raft, writer: snapshots, run })
+    const compaction = new Compaction({ ...this.#setup, raft, updater, writer: snapshots, run })
     this.#snapshots = snapshots
     this.#compaction = compaction
     const parts = { raft, link, storage, updater, snapshots, compaction, scheduler }

@@ -264,12 +264,13 @@ describe('a snapshot', () => {
     expect(await applied).toMatchObject([{ command: 10 }])
   })
 
+  type Accounts = Map<number, { balance: number }>
   /** A state of 10 MB, whose last part changes in place. */
   const accounts = {
     initial: () => new Map(Array.from({ length: 100 }, (_, id) => [id, { balance: 0, note: 'x'.repeat(100_000) }])),
-    apply: (state, by) => (state.get(99).balance += by),
-    save: (state) => [...state],
-    load: (state, [id, account]) => void state.set(id, account),
+    apply: (state: Accounts, by: number) => (state.get(99)!.balance += by),
+    save: (state: Accounts) => [...state],
+    load: (state: Accounts, [id, account]: [number, never]) => void state.set(id, account),
   } as never
 
   it('contains no later command of the block during which it is asked for', async () => {
@@ -304,6 +305,13 @@ describe('a snapshot', () => {
     expect(await backup).toMatchObject({ index })
   })
 
+  it('is taken for a backup that is asked for just before a close', async () => {
+    const replica = await openOne()
+    const { index } = await replica.propose(1)
+    const [backup] = await Promise.all([backupReplica(replica, join(tempFolder(), 'backup')), replica.close()])
+    expect(backup).toMatchObject({ index })
+  })
+
   it('is not encoded for a backup that cannot open its file', async () => {
     let reads = 0
     const part = {
@@ -322,7 +330,7 @@ describe('a snapshot', () => {
     const disk = newDisk(7)
     const storage = memoryStorage(disk)
     const isWritable = new AsyncSubject<void>()
-    const writeSnapshot = (...args) => void isWritable.subscribe({ complete: () => storage.writeSnapshot(...(args as [never, never, never])) })
+    const writeSnapshot: typeof storage.writeSnapshot = (...args) => void isWritable.subscribe({ complete: () => storage.writeSnapshot(...args) })
     const first = await openOne({ storage: { ...storage, writeSnapshot }, machine: accounts })
     await first.propose(1)
     const snapshot = firstValueFrom(first.snapshot())

@@ -13,6 +13,7 @@ import type { Raft, RaftEvent } from '../../consensus/raft/raft-state.ts'
 import type { SavedSnapshot } from '../../consensus/log/saved-state.ts'
 import type { SnapshotTransfer } from '../../consensus/raft/progress.ts'
 import { slackMs } from '../../consensus/raft/pace.ts'
+import type { StateUpdater } from './state-updater.ts'
 import type { SchedulerLike } from 'rxjs'
 
 /** While a snapshot is being sent, the log may grow to this multiple of its usual size. */
@@ -26,6 +27,7 @@ const PAUSE_MS = { first: 500, max: 8_000 } as const
 export interface CompactionSetup {
   readonly raft: Raft
   readonly storage: Storage
+  readonly updater: StateUpdater
   readonly writer: SnapshotWriter
   readonly scheduler: SchedulerLike
   readonly snapshotBytes: number
@@ -105,7 +107,8 @@ export class Compaction {
 
   /** Takes a snapshot, or joins the one that is being written. */
   take(done: SnapshotDone): void {
-    const { writer } = this.#setup
+    const { updater, writer } = this.#setup
+    if (updater.isInBlock) return updater.afterBlock(() => this.take(done))
     if (writer.isReady) {
       this.#isLean = this.#isShort || this.isOutOfSpace
       this.#coveredBytes = this.#logBytes

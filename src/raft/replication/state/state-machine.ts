@@ -56,7 +56,8 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
   /**
    * Returns the state as a list of parts for a snapshot. An example is `(map) => [...map]`. The parts
    * are encoded in slices, between which the process runs. Commands wait until all are encoded, so
-   * the parts may share objects with the state.
+   * the parts may share objects with the state. If commands are waiting, the encoded parts can be in
+   * memory all at once.
    *
    * Each part should be a few kilobytes, and can be a `Map`, a `Set`, or any value that an envelope
    * can carry. Without `save` and `load`, the whole state must be such a value, and encoding it

@@ -128,7 +128,6 @@ export class StateUpdater {
   close(): void {
     this.#loads++
     this.#isBusy = true
-    this.#afterBlock?.splice(0)
     this.#subscriptions.unsubscribe()
   }
 
@@ -140,12 +139,17 @@ export class StateUpdater {
   }
 
   /**
-   * Runs `work` while the state is that of `appliedIndex`. Subscribers of commands run in the middle
-   * of a block, where the state is ahead of that index.
+   * Whether a block is being applied, so that the state is ahead of `appliedIndex`. The subscribers
+   * of its commands run at that time.
    */
-  betweenBlocks(work: () => void): void {
-    if (this.#afterBlock === undefined) work()
-    else this.#afterBlock.push(work)
+  get isInBlock(): boolean {
+    return this.#afterBlock !== undefined
+  }
+
+  /** Runs `work` when the block that is being applied has ended, unless this updater closes first. */
+  afterBlock(work: () => void): void {
+    const load = this.#loads
+    this.#afterBlock?.push(() => load === this.#loads && work())
   }
 
   /** Applies the committed entries. If that takes long, it continues in later tasks. */
@@ -259,9 +263,9 @@ export class StateUpdater {
       this.appliedIndex = lastIndexOf(block)
       bytes += STORED_BLOCK_BYTES + block.bytes.length
       this.#handler.onAdvanced()
-      // End the batch, so that a snapshot which this work starts is encoded in slices.
       for (const work of afterBlock) work()
-      if (afterBlock.length > 0) break
+      // End the batch if a snapshot or a backup has begun, so that it is encoded in slices.
+      if (this.#state.encodeAhead()) break
     }
     this.#serveReads()
     this.#handler.onApplied(bytes)

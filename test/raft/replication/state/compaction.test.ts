@@ -11,6 +11,7 @@ function keeping() {
   const follower = { state: 'snapshot', transfer: { id: SENT_ID, next: 1 }, answeredMs: 0 }
   const disk = { kept: [] as readonly number[] }
   const setup = {
+    updater: { isInBlock: false },
     raft: {
       followers: new Map([[2, follower]]),
       tuning: { electionTimeoutMs: 1_000 },
