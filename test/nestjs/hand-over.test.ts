@@ -106,3 +106,18 @@ it('runs the events itself that wait for an instance when its node closes', () =
     await closed
     expect([sorted(closing, receiver), logged]).toEqual([upTo(EVENTS), []])
   }))
+
+it('stops asking an instance whose server has closed', () =>
+  simulated(async (world) => {
+    const closing = await backlogged(world)
+    const receiver = listening(world, 3, 'mail')
+    await world.sleep(100)
+    const closed = closing.close()
+    await world.as(3, () => receiver.server.close())
+    await world.sleep(300)
+    const failedCalls = () => world.node(2).stats().calls?.reduce((sum, { side, failed }) => sum + (side === 'caller' ? failed : 0), 0)
+    const failedBefore = failedCalls()
+    await world.sleep(1_000)
+    expect(failedCalls()).toBe(failedBefore)
+    await closed
+  }))

@@ -331,7 +331,7 @@ describe('a snapshot', () => {
     const storage = memoryStorage(disk)
     const isWritable = new AsyncSubject<void>()
     const writeSnapshot: typeof storage.writeSnapshot = (...args) => void isWritable.subscribe({ complete: () => storage.writeSnapshot(...args) })
-    const first = await openOne({ storage: { ...storage, writeSnapshot }, machine: accounts })
+    const first = await openOne({ storage: Object.assign({}, storage, { writeSnapshot }), machine: accounts })
     await first.propose(1)
     const snapshot = firstValueFrom(first.snapshot())
     // A command waits for the encoding, but not for the disk.

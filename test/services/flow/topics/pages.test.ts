@@ -228,3 +228,13 @@ it.each(['removePeer', 'close'] as const)('the dead letters of a long queue come
     { peers: 2 },
   ),
 )
+
+it('keeps a message whole that ends near the end of its page', () => {
+  for (let length = 1_500; length < 1_540; length++) {
+    const queue = new QueuedMessages(new Pages(new BurstMemory()), 500)
+    // The first five fill about 64 KiB.
+    const texts = [16_000, 16_000, 16_000, 16_000, length, 9].map((one) => 'x'.repeat(one))
+    for (const text of texts) queue.push({ topic: 'a', cell: codec.encode(text) }, false)
+    expect(Array.from(queue.cells(), (cell) => codec.decode(cell))).toEqual(texts)
+  }
+})

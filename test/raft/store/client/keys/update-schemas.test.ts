@@ -93,6 +93,13 @@ describe.each(UPDATES)('%s', (call, update) => {
       { n: 5, added: 1 },
     ],
     [
+      'nor does it if an unknown field comes first',
+      z.union([z.object({ count: n }).transform(({ count }) => ({ n: count })), Counter]),
+      { added: 1, count: 4 },
+      counted,
+      { n: 5, added: 1 },
+    ],
+    [
       'nor does one that agrees with the new field',
       z.object({ old: n.optional(), n }).transform((one) => ({ n: one.old ?? one.n })),
       { old: 4, n: 4, added: 1 },
