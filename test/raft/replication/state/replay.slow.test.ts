@@ -57,8 +57,27 @@ it('applies the committed entry, not the replaced one that the disk still has', 
     { log, commitIndex: 2 } as never,
     { read } as never,
     scheduler,
-    { apply } as never,
+    { apply, encodeAhead: () => false } as never,
     handler as never,
   ).applyCommitted()
   expect(apply.mock.calls.flat()).toEqual([block(1, 1), block(2, 2)])
+})
+
+it('encodes a save that has begun during a block before it applies the next one', () => {
+  const log = new RaftLog({ index: 0, term: 0 }, membershipOf([]))
+  for (const first of [1, 2]) log.append({ first, term: first, count: 1, bytes: Uint8Array.of(0) })
+  const steps: string[] = []
+  let unencoded = 0
+  const state = {
+    apply() {
+      steps.push('apply')
+      if (steps.length === 1) updater.afterBlock(() => (unencoded = 2))
+    },
+    encodeAhead: () => unencoded > 0 && steps.push(`encode ${unencoded--}`) > 0,
+  }
+  const scheduler = Object.create(asyncScheduler, { now: { value: () => 0 } })
+  const handler = { onApplied: vi.fn(), onAdvanced: vi.fn() }
+  const updater = new StateUpdater({ log, commitIndex: 2 } as never, {} as never, scheduler, state as never, handler as never)
+  updater.applyCommitted()
+  expect(steps).toEqual(['apply', 'encode 2', 'encode 1', 'apply'])
 })
