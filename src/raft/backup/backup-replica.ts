@@ -40,7 +40,8 @@ export async function backupReplica<State, Command, Result>(
     const last = { index, term: replica.status.value.term }
     return { group: replica.group, last, membership, parts: { [Symbol.iterator]: () => parts } }
   }
-  // If a subscriber of a command has called, let the block of that command end first.
+  // A command's subscriber runs in the middle of a block. A block is applied synchronously, so it
+  // has ended after one microtask.
   if (replica.isInBlock) await Promise.resolve()
   try {
     const image = await firstValueFrom(replica.read(capture, options))

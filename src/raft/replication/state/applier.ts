@@ -152,8 +152,8 @@ export class Applier<State, Command, Result> {
   }
 
   /**
-   * Does a small part of the encoding that `apply` would otherwise do first, all at once.
-   * @returns false if none was left
+   * Encodes one part of each open save. `apply` would otherwise encode all the rest at once.
+   * @returns false if no save was open
    */
   encodeAhead(): boolean {
     return this.#openSaves.encodeAhead()

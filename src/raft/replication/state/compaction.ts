@@ -105,7 +105,7 @@ export class Compaction {
     }
   }
 
-  /** Takes a snapshot, or joins the one that is being written. */
+  /** Takes a snapshot, or joins the one that is being written. It first lets a running block end. */
   take(done: SnapshotDone): void {
     const { updater, writer } = this.#setup
     if (updater.isInBlock) return updater.afterBlock(() => this.take(done))

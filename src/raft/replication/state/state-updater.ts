@@ -146,7 +146,10 @@ export class StateUpdater {
     return this.#afterBlock !== undefined
   }
 
-  /** Runs `work` when the block that is being applied has ended, unless this updater closes first. */
+  /**
+   * Runs `work` after the current block, unless that block fails, or the updater closes or restores
+   * first. Call it only while `isInBlock`.
+   */
   afterBlock(work: () => void): void {
     const load = this.#loads
     this.#afterBlock?.push(() => load === this.#loads && work())
