@@ -126,7 +126,8 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       }
       const updatePause = (): void => {
         if (typeof overflow === 'string' || sourceCompleted || !started.observed) return
-        // In a close, the queue must run empty. So it takes only so many more values, and stays paused.
+        // A closing node stays paused once the queue is full, or has taken `bufSize` more values.
+        // Otherwise, steady traffic would keep the queue from emptying before the deadline.
         const isClosing = atClose?.isClosing === true
         const hasEnough = isClosing && takenInClose >= bufSize && queue.length > 0
         if (freeSlots() <= 0 || hasEnough) pause ??= overflow.pause.pause()
